@@ -116,7 +116,8 @@ async fn measure(replica: &LocalReplica, router: &Router) -> Result<(RunningTick
     replica.read_barrier().await?;
     let shared = replica.shared();
     let begun = lap(replica, &shared.state.read());
-    let missed = if begun.is_exact || begun.ticks == 0 { Duration::ZERO } else { missed(replica, router, begun).await };
+    let others =
+        if begun.is_exact || begun.ticks == 0 { Vec::new() } else { other_laps(replica, router, begun.ticks).await };
 
     let at = replica.monotonic();
     let own = replica.env().now();
@@ -125,10 +126,12 @@ async fn measure(replica: &LocalReplica, router: &Router) -> Result<(RunningTick
     let state = shared.state.read();
     let clock = state.trim_clock();
 
+    let since = |other: &OtherLap| at.saturating_sub(other.at);
+    let elapsed = others.iter().map(|other| other.elapsed + since(other)).fold(begun.elapsed(at), Duration::max);
     let reached = if begun.ticks > 0 {
-        // Running time from before a put must not age it, even if a slow clock has dated it.
-        let lap = lap(replica, &state);
-        clock.plus(lap.elapsed(at)).min(own).min(lap.slowest_clock(at).unwrap_or(own))
+        let others = others.iter().map(|other| other.reached.plus(since(other)));
+        // This node's clock has dated the puts that the others have not seen.
+        others.fold(lap(replica, &state).reached(clock, at), Timestamp::max).min(clock.plus(elapsed)).min(own)
     } else {
         let proven = agreed.ok_or_else(no_majority)?.proven;
         // A new data group begins with a gap, which a clock that is ahead can still close.
@@ -139,7 +142,7 @@ async fn measure(replica: &LocalReplica, router: &Router) -> Result<(RunningTick
     let tick = RunningTick {
         now: agreed.map_or(reached.max(clock), |agreed| agreed.now),
         after: begun.ticks,
-        elapsed: begun.elapsed(at) + missed,
+        elapsed,
         advance: Duration::from_millis(reached.millis_since(clock)),
         stepped: agreed.map(|agreed| agreed.stepped).unwrap_or_default(),
         has_future_records,
@@ -148,19 +151,27 @@ async fn measure(replica: &LocalReplica, router: &Router) -> Result<(RunningTick
     Ok((tick, begun.since + begun.elapsed(at)))
 }
 
-/// How much longer than this one another replica has run since the last tick, as after a rolling restart.
-async fn missed(replica: &LocalReplica, router: &Router, lap: Lap) -> Duration {
+/// Another replica's lap, as of the moment of its reply.
+struct OtherLap {
+    elapsed: Duration,
+    reached: Timestamp,
+    at: Monotonic,
+}
+
+/// Another replica may have run longer than this one since the last tick, as after a rolling restart.
+async fn other_laps(replica: &LocalReplica, router: &Router, ticks: u64) -> Vec<OtherLap> {
+    let applied = replica.shared().state.read().applied();
     let members = replica.group().status().members;
     let queries = members.iter().filter_map(|(_, node)| router.node(*node)).map(|node| async move {
-        let query = node.expiry(replica.id(), ExpiryCall::Elapsed { ticks: lap.ticks });
+        let query = node.expiry(replica.id(), ExpiryCall::Elapsed { ticks, applied });
         match tokio::time::timeout(QUERY_TIMEOUT, query).await {
-            Ok(Ok(ExpiryReply::Elapsed(elapsed))) => {
-                elapsed.saturating_sub(replica.monotonic().saturating_sub(lap.since))
+            Ok(Ok(ExpiryReply::Elapsed { elapsed, reached })) => {
+                Some(OtherLap { elapsed, reached, at: replica.monotonic() })
             }
-            _ => Duration::ZERO,
+            _ => None,
         }
     });
-    join_all(Vec::from_iter(queries)).await.into_iter().max().unwrap_or_default()
+    join_all(Vec::from_iter(queries)).await.into_iter().flatten().collect()
 }
 
 async fn log(

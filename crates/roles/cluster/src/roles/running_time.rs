@@ -9,8 +9,8 @@ use std::time::Duration;
 /// Each call is safe to repeat.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ExpiryCall {
-    /// To any replica: its running time since the tick with this number. Zero unless that is its last tick.
-    Elapsed { ticks: u64 },
+    /// To any replica: its running time since the tick with this number, once it has seen the puts up to `applied`.
+    Elapsed { ticks: u64, applied: u64 },
     /// To the leader: the horizon of a stream, once the group has run for `ahead` after its last tick.
     Horizon { stream: StreamUid, retention: Duration, ahead: Duration },
     /// To any node, whatever the group: follow the wall clock if it shows `now`.
@@ -21,7 +21,11 @@ pub enum ExpiryCall {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ExpiryReply {
-    Elapsed(Duration),
+    /// `reached` is as far as that time moves the trim clock without ageing a record by time from before its put.
+    Elapsed {
+        elapsed: Duration,
+        reached: Timestamp,
+    },
     Horizon(Timestamp),
     Accepted,
     Confirmed(Vec<Overdue>),

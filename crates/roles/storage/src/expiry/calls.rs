@@ -1,6 +1,6 @@
 //! Serves the calls of other nodes about expiry.
 
-use super::{HURRIED_COUNT_TIME, counts_running_time, lap, log, measure, proven};
+use super::{HURRIED_COUNT_TIME, QUERY_TIMEOUT, counts_running_time, lap, log, measure, proven};
 use crate::local_replica::LocalReplica;
 use anabranch_cluster::{AgreedTime, ExpiryCall, ExpiryReply, NodeError, Overdue, WallTimes};
 use anabranch_runtime::{Env, JUMP_TOLERATED};
@@ -8,7 +8,6 @@ use anabranch_shard::{GroupState, Stream};
 use anabranch_types::{StreamUid, Timestamp};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// `replica` is this node's replica of the call's group, or the error for its absence.
 pub(crate) async fn serve(
@@ -17,11 +16,7 @@ pub(crate) async fn serve(
     call: ExpiryCall,
 ) -> Result<ExpiryReply, NodeError> {
     match call {
-        ExpiryCall::Elapsed { ticks } => {
-            let replica = replica?;
-            let lap = lap(&replica, &replica.shared().state.read());
-            Ok(ExpiryReply::Elapsed(if lap.ticks == ticks { lap.elapsed(replica.monotonic()) } else { Duration::ZERO }))
-        }
+        ExpiryCall::Elapsed { ticks, applied } => elapsed(&*replica?, ticks, applied).await,
         ExpiryCall::Horizon { stream, retention, ahead } => {
             let replica = replica?;
             replica.read_barrier().await?;
@@ -42,6 +37,20 @@ pub(crate) async fn serve(
             confirm(&*replica?, until, streams, is_dry_run).await.map(ExpiryReply::Confirmed)
         }
     }
+}
+
+async fn elapsed(replica: &LocalReplica, ticks: u64, applied: u64) -> Result<ExpiryReply, NodeError> {
+    let caught_up = replica.group().wait_status(|status| status.applied_index >= Some(applied));
+    let has_caught_up = matches!(tokio::time::timeout(QUERY_TIMEOUT, caught_up).await, Ok(Ok(_)));
+    let shared = replica.shared();
+    let state = shared.state.read();
+    let lap = lap(replica, &state);
+    if !has_caught_up || lap.ticks != ticks {
+        return Err(NodeError::unavailable("the replica is at another entry"));
+    }
+
+    let at = replica.monotonic();
+    Ok(ExpiryReply::Elapsed { elapsed: lap.elapsed(at), reached: lap.reached(state.trim_clock(), at) })
 }
 
 async fn confirm(

@@ -29,8 +29,14 @@ pub(crate) struct Lap {
 
 impl Lap {
     /// The time at `at` on the slowest clock that has dated a record in this lap.
-    pub fn slowest_clock(&self, at: Monotonic) -> Option<Timestamp> {
+    fn slowest_clock(&self, at: Monotonic) -> Option<Timestamp> {
         self.slowest_put.map(|(arrival, applied)| arrival.plus(at.saturating_sub(applied)))
+    }
+
+    /// How far this lap moves `trim_clock` by `at`. Time from before a put must not age it, whatever clock has dated it.
+    pub fn reached(&self, trim_clock: Timestamp, at: Monotonic) -> Timestamp {
+        let time = trim_clock.plus(self.elapsed(at));
+        self.slowest_clock(at).map_or(time, |slowest| slowest.min(time))
     }
 
     /// In whole milliseconds, like a tick.
