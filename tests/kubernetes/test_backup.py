@@ -43,6 +43,8 @@ def a_continuous_backup_outlives_its_pod(release: Release) -> None:
     release.apply(backup=backup, streams=[{"name": "orders"}])
     _put(release, "before\n")
     _wait_for_backup(release, 1)
+    [pod] = release.get("pods", "--selector", SELECTOR)["items"]
+    assert pod["status"]["containerStatuses"][0]["restartCount"] == 0, "it has waited for the nodes"
 
     release.kubectl("delete", "pod", "--selector", SELECTOR, "--grace-period=0", "--force")
     _put(release, "after\n")

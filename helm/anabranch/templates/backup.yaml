@@ -49,7 +49,8 @@ spec:
       template: {{- include "anabranch.commandPod" $command | nindent 8 }}
 
 {{- if $backup.every }}
-{{- $_ := set $command "args" (append $args (printf "--every=%s" $backup.every)) }}
+{{- /* A pod that exits while the nodes start is restarted up to five minutes late. */}}
+{{- $_ := set $command "args" (concat $args (list "--wait" (printf "--every=%s" $backup.every))) }}
 {{- $pod := include "anabranch.commandPod" $command | fromYaml }}
 {{- $selector := set (include "anabranch.commandSelector" . | fromYaml) "app.kubernetes.io/component" "backup" }}
 {{- include "anabranch.merge" (list $pod (dict "metadata" (dict "labels" $selector) "spec" (dict "restartPolicy" "Always"))) }}

@@ -8,7 +8,7 @@ from pathlib import Path
 import clients
 import operators
 import reading
-from cluster import Cluster, wait_until
+from cluster import Cluster, free_address, wait_until
 from data_commands import SECONDS_MAX, Commands
 from majorities import voters
 from node import Node
@@ -99,3 +99,16 @@ def the_interval_of_a_series_is_exported_until_a_single_backup_follows(own_node:
 
     Commands(api).output("backup", "create", tmp_path / "backups")
     wait_until(lambda: metric(api, name) == 0, "the end of the series")
+
+
+def a_series_waits_for_the_first_node_only_with_the_flag(tmp_path: Path) -> None:
+    address = free_address()
+    create = "backup", "create", tmp_path / "backups", "--every=5s"
+    with Commands(f"http://{address}") as anabranch:
+        assert "cannot connect" in anabranch.error(*create)
+        series = anabranch.start(*create, "--wait")
+        assert series.stderr.readline().startswith(b"waiting for the cluster")
+        assert not list(tmp_path.glob("backups/lock-*"))
+
+        anabranch.start("dev", "--data-dir", tmp_path / "data", "--listen", address, "--tls-listen=127.0.0.1:0")
+        assert series.stdout.readline().startswith(b"created backup")

@@ -31,7 +31,9 @@ def mock():
 
 
 def _back_up(node, mock, code=1, **variables):
-    return Commands(node.api, **variables).error("backup", "create", "s3://bucket", "--s3-endpoint", mock.url, code=code)
+    return Commands(node.api, **variables).error(
+        "backup", "create", "s3://bucket", "--s3-endpoint", mock.url, code=code
+    )
 
 
 @pytest.mark.parametrize("value", ["when_required", "WHEN_REQUIRED"])

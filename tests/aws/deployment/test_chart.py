@@ -507,7 +507,7 @@ def a_continuous_backup_runs_the_pod_of_the_suspended_job_in_one_deployment():
     job = _pods(objects)["CronJob/anabranch-backup"]
     pod = deployment["template"]
     assert job["spec"]["containers"][0]["args"][3:] == ["--keep=7", "--keep-for=48h", "--refer-to-tier"]
-    assert pod["spec"]["containers"][0]["args"].pop() == "--every=5s"
+    assert [pod["spec"]["containers"][0]["args"].pop() for _ in range(2)] == ["--every=5s", "--wait"]
     assert [each["tolerationSeconds"] for each in pod["spec"].pop("tolerations")] == [10, 10]
     assert pod["spec"] == job["spec"] | {"restartPolicy": "Always"}
     assert job["metadata"]["labels"].items() < pod["metadata"]["labels"].items()

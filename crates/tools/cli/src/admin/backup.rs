@@ -36,6 +36,9 @@ pub enum BackupCommand {
         /// Keep running, and start a backup at this interval (5s to 24h). Each replaces the last; one per hour is kept.
         #[arg(long, value_name = "DURATION", value_parser = interval)]
         every: Option<Duration>,
+        /// Wait for a cluster that has not started yet, instead of failing.
+        #[arg(long)]
+        wait: bool,
         #[command(flatten)]
         keep: KeepArgs,
         /// Name the objects of the tier instead of copying their records. A restore then needs that tier.
@@ -225,24 +228,13 @@ async fn execute(
 ) -> anyhow::Result<()> {
     match command.clone() {
         BackupCommand::Ls(_) => list(repository, client).await,
-        BackupCommand::Create { every, keep, take_over, refer_to_tier, .. } => {
+        BackupCommand::Create { every, wait, keep, take_over, refer_to_tier, .. } => {
             let node = RetryingNode::new(client.client()?);
+            if wait {
+                node.wait_for_response().await?;
+            }
             let options = CreateOptions { keep: keep.into(), take_over, refers_to_tier: refer_to_tier };
-            let print = |created: &Created| client.print(created, &text::created(created));
-            let Some(interval) = every else {
-                let created = job.create(&node, options).await?;
-                print(&created)?;
-                ensure!(created.backup.is_complete(), "{}", text::GAPS_REMEDY);
-                return Ok(());
-            };
-            let done = |created: &Created| {
-                // Backups must not end because their reader has.
-                drop(print(created));
-                if !created.backup.is_complete() {
-                    note(&format!("ERROR: {}", text::GAPS_REMEDY));
-                }
-            };
-            match job.create_every(&node, interval, options, &done).await? {}
+            create(job, &node, options, every, client).await
         }
         BackupCommand::Salvage { data_dir, tier, refer_to_tier, take_over, args } => {
             let survivors =
@@ -289,6 +281,30 @@ async fn execute(
         BackupCommand::CancelRestore(_) => cancel_restore(client).await,
         BackupCommand::AdoptTier(_) => adopt_tier(client).await,
     }
+}
+
+async fn create(
+    job: &Job<'_>,
+    node: &RetryingNode,
+    options: CreateOptions,
+    every: Option<Duration>,
+    client: &ClientArgs,
+) -> anyhow::Result<()> {
+    let print = |created: &Created| client.print(created, &text::created(created));
+    let Some(interval) = every else {
+        let created = job.create(node, options).await?;
+        print(&created)?;
+        ensure!(created.backup.is_complete(), "{}", text::GAPS_REMEDY);
+        return Ok(());
+    };
+    let done = |created: &Created| {
+        // Backups must not end because their reader has.
+        drop(print(created));
+        if !created.backup.is_complete() {
+            note(&format!("ERROR: {}", text::GAPS_REMEDY));
+        }
+    };
+    match job.create_every(node, interval, options, &done).await? {}
 }
 
 async fn cancel_restore(client: &ClientArgs) -> anyhow::Result<()> {

@@ -1,6 +1,7 @@
 //! The connection of a backup command to the cluster.
 
 use crate::admin::client::{AdminClient, CallError};
+use crate::admin::waiting::{Progress, wait};
 use crate::output::note;
 use anabranch_backup::{BackupError, Node};
 use anabranch_runtime::Env;
@@ -26,6 +27,15 @@ pub(super) struct RetryingNode {
 impl RetryingNode {
     pub fn new(client: AdminClient) -> Self {
         RetryingNode { client, env: Env::system(), has_responded: Cell::new(false) }
+    }
+
+    /// Any response will do, because a cluster that is unhealthy needs its backup most.
+    pub async fn wait_for_response(&self) -> Result<(), CallError> {
+        let poll = async || match self.client.status().await {
+            Err(CallError::Unreachable(cause)) => Ok(Progress::At(format!("waiting for the cluster: {cause}"))),
+            _ => Ok(Progress::Finished),
+        };
+        wait(&self.env, poll, note).await
     }
 }
 
