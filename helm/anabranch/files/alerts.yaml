@@ -447,10 +447,26 @@ groups:
           and on (job, namespace, stream) anabranch:stream_retention_seconds{job="anabranch"}
           unless on (job, namespace, stream) anabranch:reader_lag_seconds{job="anabranch", kind=~"kcl|group"}
 
+      # The readers that may be reading unseen, on a node that omits series and exports none of theirs.
+      - record: anabranch:reader_omitted
+        expr: >-
+          anabranch:reader_expected{job="anabranch"}
+          and on (job, namespace) anabranch_cloudwatch_omitted_series{job="anabranch", table="streams"} > 0
+          unless ignoring (kind) (
+            count by (job, namespace, stream, reader) (label_replace(
+              anabranch_stream_metric_count{job="anabranch",
+                metric=~"GetRecords.IteratorAgeMilliseconds|SubscribeToShardEvent.MillisBehindLatest"}
+              and on (job, namespace, instance) anabranch_cloudwatch_omitted_series{job="anabranch", table="streams"} > 0,
+              "reader", "$1", "consumer", "(.*)"
+            ))
+            == on (job, namespace) group_left ()
+            count by (job, namespace) (anabranch_cloudwatch_omitted_series{job="anabranch", table="streams"} > 0)
+          )
+
       # When the oldest unread record of such a reader arrived, or +Inf. The alternatives are, in order:
       # 1. It reads and is behind. A lag is the maximum of two minutes, so one that has just halved may be over.
       # 2. It reads and keeps up.
-      # 3. It has stopped, and a record has arrived since. That is unknown while a node omits series.
+      # 3. It has stopped, and a record has arrived since.
       # 4. It has stopped.
       - record: anabranch:reader_unread_since_timestamp_seconds
         expr: >-
@@ -463,7 +479,7 @@ groups:
             or clamp_max(last_over_time(anabranch:reader_unread_since_timestamp_seconds{job="anabranch"}[1h]), time())
               and on (job, namespace, stream) anabranch_stream_metric_max{job="anabranch", metric="IncomingRecords"} > 0
               unless last_over_time(anabranch:reader_reported_lag_seconds{job="anabranch"}[3m])
-              unless on (job, namespace) anabranch_cloudwatch_omitted_series{job="anabranch", table="streams"} > 0
+              unless anabranch:reader_omitted{job="anabranch"}
             or last_over_time(anabranch:reader_unread_since_timestamp_seconds{job="anabranch"}[1h])
           )
           and anabranch:reader_expected{job="anabranch"}

@@ -4,6 +4,7 @@ import clients
 import pytest
 import reading
 from channels import archive
+from cluster import page
 from data_commands import Commands
 from lease_tables import FIRST_SHARD, LeaseTable
 from queue_client import Queue
@@ -121,9 +122,9 @@ def every_kind_of_reader_that_stops_raises_a_warning_and_then_a_page(site, store
     assert set(warnings) == {reader for reader in stopped_at if reader[0] not in ("group", "channel")}
     for reader, warning in warnings.items():
         assert 15 < warning.first_minute - stopped_at[reader] <= 40, reader
-    for reader, page in pages.items():
-        assert RETENTION_MINUTES / 2 < page.first_minute - stopped_at[reader] <= RETENTION_MINUTES * 0.7, reader
-        assert page.last_minute == recording.minute, reader
+    for reader, alert in pages.items():
+        assert RETENTION_MINUTES / 2 < alert.first_minute - stopped_at[reader] <= RETENTION_MINUTES * 0.7, reader
+        assert alert.last_minute == recording.minute, reader
 
     left = recording.query("anabranch:reader_time_left_seconds", minute=100)
     minutes = {labels.get("reader"): seconds / MINUTE for labels, seconds in left if labels["kind"] != "subscriber"}
@@ -205,6 +206,48 @@ def readers_that_miss_no_record_or_were_removed_raise_no_alert(site):
         ("idle", "finished", 0),
         ("idle", "search", 0),
     }
+
+
+def a_node_that_omits_series_reports_a_stopped_poller_but_not_one_that_it_omits(monkeypatch, start_node, tmp_path):
+    time = SkippedTime(tmp_path, monkeypatch)
+    time.syncs.lie()
+    # Long names fill the response with few streams.
+    others = [f"{number:0128}" for number in range(350)]
+    site = Site(time, start_node(*(f"--stream={stream}:1" for stream in others), environment=time.environment))
+    site.numbers = {stream: [] for stream in others}
+    for stream in ("stopped", "omitted"):
+        site.create(stream)
+
+    def write():
+        site.kinesis.put_record(StreamName="stopped", PartitionKey="k", Data=bytes(50_000))
+        site.put("omitted")
+        site.poll("omitted")
+
+    def read_too():
+        write()
+        site.put("stopped")
+        site.poll("stopped")
+
+    def fill():
+        for stream in others:
+            site.kinesis.put_records(StreamName=stream, Records=[{"PartitionKey": "k", "Data": "x"}])
+            site.put(stream)
+            site.poll(stream)
+        read_too()
+
+    def outrank():
+        for stream in others:
+            site.kinesis.put_record(StreamName=stream, PartitionKey="k", Data=bytes(300))
+        write()
+        assert 'stream="omitted",consumer=""' not in page(site.node.api, "/metrics")
+
+    recording = Recording(time, [site.node], is_kept=lambda line: 'stream="000' not in line)
+    recording.run(36, read_too)
+    recording.run(1, fill, step=1)
+    recording.run(48, outrank, step=12)
+
+    assert [labels["stream"] for labels, _ in recording.query("anabranch:reader_omitted")] == ["omitted"]
+    assert set(_by_reader(recording.alerts(WARNING), WARNING)) == {("poller", "stopped", None)}
 
 
 def pages_continue_through_a_restart_of_the_node(site):

@@ -16,6 +16,8 @@ from skipped_time import MINUTE, SkippedTime
 RULES = programs.ROOT / "deploy/prometheus/alerts.yaml"
 # With longer steps, a rate over five minutes is zero at times, so no alert on such a rate can fire.
 STEP_MINUTES = 4
+# The shortest `for` of a rule. A state that lasts longer must be recorded.
+SETTLING_SECONDS_MAX = 30
 
 _NAME = re.compile(r"[a-zA-Z_:][\w:]*")
 _LABEL = r'(\w+)=("(?:[^"\\]|\\.)*")'
@@ -36,7 +38,8 @@ class Recording:
     """The samples that a Prometheus would hold. The nodes are the instances `node-0`, `node-1` and so on.
 
     The rules run once a minute. In the minutes between two scrapes, they see the earlier one again.
-    A scrape is repeated until `is_settled` accepts its samples, by series.
+    A scrape is repeated until `is_settled` accepts its samples, by series, but not for long enough to hide an alert.
+    `is_kept` can drop the lines of streams that would only slow the rules.
     Creating a recording skips the test on a machine without promtool.
     """
 
@@ -45,11 +48,13 @@ class Recording:
         time: SkippedTime,
         nodes: Sequence[Node | Member],
         is_settled: Callable[[dict[str, float]], bool] = lambda _samples: True,
+        is_kept: Callable[[str], bool] = lambda _line: True,
     ) -> None:
         self._promtool = programs.promtool()
         self._time = time
         self._nodes = list(nodes)
         self._is_settled = is_settled
+        self._is_kept = is_kept
         self._began = time.now().timestamp()
         self._minutes = [self._scrape()]
 
@@ -107,7 +112,12 @@ class Recording:
         ]
 
     def _scrape(self) -> dict[str, float]:
-        return wait_until(lambda: self._is_settled(samples := self._samples()) and samples, "settled samples")
+        def settled() -> dict[str, float]:
+            samples = self._samples()
+            return samples if self._is_settled(samples) else {}
+
+        samples: dict[str, float] = wait_until(settled, "settled samples", SETTLING_SECONDS_MAX)
+        return samples
 
     def _samples(self) -> dict[str, float]:
         samples = {}
@@ -116,7 +126,7 @@ class Recording:
             text = page(node.api, "/metrics", PATIENCE_SECONDS) if node.is_running() else None
             samples[f"up{{{target}}}"] = float(text is not None)
             for line in (text or "").splitlines():
-                if line and not line.startswith("#"):
+                if line and not line.startswith("#") and self._is_kept(line):
                     series, value = line.rsplit(" ", 1)
                     name, _, labels = series.removesuffix("}").partition("{")
                     samples[f"{name}{{{target},{labels}}}"] = self._in_promtools_time(name, float(value))
