@@ -24,6 +24,8 @@ LINK_GAUGES = (
     "anabranch_cluster_groups_under_replicated",
     "anabranch_peer_round_trip_seconds",
 )
+# The first two belong to a restart. A skip or a busy machine can lengthen a sync, which is simulated here.
+MAY_BE_PENDING = {"AnabranchNodeDown", "AnabranchGroupUnderReplicated", "AnabranchDiskSlow"}
 
 
 def _has_recovered(samples: dict[str, float]) -> bool:
@@ -134,4 +136,7 @@ def a_healthy_cluster_raises_no_alert_in_a_day(monkeypatch, own_disks, make_clus
 
     alerts = day.recording.alerts()
     assert not alerts, "\n".join(map(str, alerts))
+    # A rate lasts for only five minutes of a long step, so its alert could not fire. It would be pending, though.
+    pending = day.recording.query(f"count by (alertname) (count_over_time(ALERTS[{day.recording.minute}m]))")
+    assert {labels["alertname"] for labels, _ in pending} <= MAY_BE_PENDING
     assert [poller.count for poller in day.pollers] == [sum(map(len, day.events.written.values()))] * 2
