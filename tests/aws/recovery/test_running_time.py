@@ -60,7 +60,7 @@ class _Site:
 
     def run_for(self, seconds):
         """Also waits for two passes of expiry in each group, because the first may have begun before the skip."""
-        groups = {shard["group"] for shard in self.commands.json("status")["shards"]}
+        groups = {shard["group"] for shard in operator(self.cluster.running()[0]).json("status")["shards"]}
         for step in (max(seconds, 10), 10):
             before = self.passes()
             self.time.skip(step)
@@ -197,17 +197,19 @@ def restored_records_expire_by_their_timestamps_after_a_notice(start, tmp_path):
 
 def failovers_restarts_and_a_split_lose_no_running_time(start):
     site = start(count=3)
-    site.create("orders", "1h", shards=2)
+    site.create("orders", "1h", shards=4)
     site.run("put", "orders", stdin=b"old\n" * 40)
     put_at = site.time.now()
     for member in site.members * 2:
         member.kill()
+        # The others elect leaders and tick. A skip before that would be an outage of their groups.
+        site.run_for(0)
         site.time.skip(5 * MINUTE)
         member.start()
         site.cluster.wait_settled()
-        # Only the replicas' memory has the time since the last tick.
-        site.run_for(0)
-    site.run("group", "split", site.commands.json("status")["shards"][0]["group"])
+    [(largest, _)] = Counter(shard["group"] for shard in site.commands.json("status")["shards"]).most_common(1)
+    site.cluster.splits_groups = True
+    site.run("group", "split", largest)
 
     site.run_for(HOUR - 2 * MINUTE - (site.time.now() - put_at).seconds)
     assert len(site.read("orders")) == 41
