@@ -207,6 +207,9 @@ def failovers_restarts_and_a_split_lose_no_running_time(start):
         site.time.skip(5 * MINUTE)
         member.start()
         site.cluster.wait_settled()
+        # A follower may have applied the last tick after the skip, so only its leader has measured those minutes.
+        site.run_for(0)
+        site.cluster.wait_settled(lag_entries_max=0)
     [(largest, _)] = Counter(shard["group"] for shard in site.commands.json("status")["shards"]).most_common(1)
     site.cluster.splits_groups = True
     site.run("group", "split", largest)
