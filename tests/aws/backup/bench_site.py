@@ -23,6 +23,7 @@ STREAMS = int(os.environ.get("BENCH_STREAMS", "100"))
 SHARDS = int(os.environ.get("BENCH_SHARDS", "256"))
 OBJECTS = int(os.environ.get("BENCH_OBJECTS", "10000"))
 LATENCY_SECONDS = 0.1
+ATTEMPTS_MAX = 10
 
 
 class Producer:
@@ -33,10 +34,17 @@ class Producer:
         self.acknowledged_at: dict[bytes, float] = {}
 
     def put(self, stream: str) -> None:
-        """Gives each shard one record."""
-        records = [{"PartitionKey": "k", "ExplicitHashKey": key, "Data": os.urandom(300)} for key in self.hash_keys]
-        assert not self.site.kinesis.put_records(StreamName=stream, Records=records)["FailedRecordCount"]
-        self.acknowledged_at |= {record["Data"]: time.monotonic() for record in records}
+        """Gives each shard one record. Failed ones are sent again with other data, because they may have been stored."""
+        keys = self.hash_keys
+        for _ in range(ATTEMPTS_MAX):
+            data = {key: os.urandom(300) for key in keys}
+            records = [{"PartitionKey": "k", "ExplicitHashKey": key, "Data": data[key]} for key in keys]
+            results = self.site.kinesis.put_records(StreamName=stream, Records=records)["Records"]
+            keys = [key for key, result in zip(keys, results, strict=True) if "ErrorCode" in result]
+            self.acknowledged_at |= {data[key]: time.monotonic() for key in data.keys() - keys}
+            if not keys:
+                return
+        raise AssertionError(results)
 
     def put_all(self) -> None:
         for name in self.names:
@@ -60,14 +68,21 @@ def _fill(producer: Producer, tier: Path, objects: int) -> None:
     for name in producer.names:
         site.run.output("stream", "create", name, "--shards", len(producer.hash_keys))
 
-    while len(producer.acknowledged_at) < objects:
+    def count() -> int:
+        return sum(name.isdigit() for _, _, names in os.walk(tier) for name in names)
+
+    def add_objects() -> None:
+        expected = count() + len(producer.names) * len(producer.hash_keys)
         producer.put_all()
-        wait_until(lambda: len(tiered.objects(tier)) >= len(producer.acknowledged_at), "the uploads")
-        print(f"\r  {len(producer.acknowledged_at)} objects in the tier", end="", flush=True)
+        wait_until(lambda: count() >= expected, "the uploads")
+
+    while count() < objects:
+        add_objects()
+        print(f"\r  {count()} objects in the tier", end="", flush=True)
     print()
 
+    tiered.wait_for_release(site.api, producer.names[-1])
     for name in producer.names:
-        tiered.wait_for_release(site.api, name)
         site.run.output("stream", "retention", name, "--local=1h")
 
 
@@ -75,13 +90,11 @@ def _fill(producer: Producer, tier: Path, objects: int) -> None:
 def _switch(folder: Path, streams: int, shards: int, objects: int) -> Iterator[tuple[Producer, Site]]:
     """Yields the old site's producer and the new site, and then prints the loss. Only meanwhile is the store distant."""
     latency = 0.0
-    with (
-        distant_store(folder / "store", lambda: latency) as store,
-        Site(folder, "old", store) as old,
-        Site(folder, "new", store) as new,
-    ):
+    with distant_store(folder / "store", lambda: latency) as store, contextlib.ExitStack() as sites:
+        old = sites.enter_context(Site(folder, "old", store))
         producer = Producer(old, streams, shards)
         _fill(producer, folder / "store/tier", objects)
+        new = sites.enter_context(Site(folder, "new", store))
         latency = LATENCY_SECONDS
         old.start_series()
         yield producer, new
