@@ -89,7 +89,7 @@ class _Soak(contextlib.ExitStack):
         self.printed = time.monotonic()
         records, jobs = (told.counts for told in self.workload.histories.values())
         self.report(
-            f"{records['stored']} stored, {records['seen']} read, {jobs['settled']} of {jobs['stored']} jobs, "
+            f"{records['stored']} stored, {records['seen']} read, {jobs['received']} deliveries, "
             f"{self.workload.resharder.begun} reshards, {backups} backups; {held['node descriptors']} descriptors; "
             f"MiB: memory {held['node memory']:.0f}, log {held['log of server-1']:.0f}, "
             f"stores {held['stores of server-1']:.0f}, tier {held['tier']:.0f}, backups {held['backups']:.0f}, "
@@ -176,11 +176,16 @@ class _Soak(contextlib.ExitStack):
         assert _streams(clients.kinesis(restored.api)) == _streams(self.workload.client)
         assert not any(Commands(restored.api).json("queue", "describe", JOBS)["counts"].values())
 
-    def check_histories(self):
-        for told in self.workload.histories.values():
-            told.close()
-        for name, told in self.workload.histories.items():
-            print(f"  {name}: {told.judged()}", flush=True)
+    def check_events(self):
+        self.check_history(EVENTS)
+
+    def check_jobs(self):
+        self.check_history(JOBS)
+
+    def check_history(self, stream):
+        told = self.workload.histories[stream]
+        told.close()
+        print(f"  {told.judged()}", flush=True)
 
 
 def _streams(client):
@@ -204,7 +209,7 @@ def an_upgraded_cluster_keeps_every_record_and_levels_off(make_cluster):
         # A run is expensive, so one failure must not hide the others.
         failed = []
         reads = soak.workload.finish, soak.read_the_cluster, soak.read_the_last_backup
-        for step in *reads, soak.check_histories, soak.check_features, soak.check_levels:
+        for step in *reads, soak.check_events, soak.check_jobs, soak.check_features, soak.check_levels:
             soak.report(step.__name__.replace("_", " "))
             try:
                 step()
