@@ -3,10 +3,12 @@
 import importlib
 import json
 
+import boto3
 import clients
 import grpc
 import grpc_stubs  # noqa: F401 (generates the modules below)
 import pytest
+from botocore.config import Config
 from botocore.exceptions import ClientError
 from cluster import Cluster, wait_until
 from data_commands import Commands
@@ -130,6 +132,20 @@ def a_stream_whose_policy_denies_puts_is_named_for_every_way_to_put(time, node):
 @pytest.mark.parametrize(("data", "key"), [(bytes(2 << 20), "key"), (b"x", "k" * 257)], ids=["data", "key"])
 def a_stream_whose_records_are_invalid_is_named_for_every_way_to_put(time, node, data, key):
     assert _streams_by_alert(_record_failures(time, node, PUTS, data, key)) == {REJECTED: set(PUTS)}
+
+
+def a_put_without_a_partition_key_is_invalid_too(time, node):
+    config = Config(parameter_validation=False)
+    keys = {"aws_access_key_id": clients.ACCESS_KEY, "aws_secret_access_key": clients.SECRET_KEY}
+    client = boto3.client("kinesis", endpoint_url=node.api, region_name=clients.REGION, config=config, **keys)
+
+    def work():
+        assert _fails(lambda: client.put_record(StreamName="http_one", Data=b"x"))
+        assert _fails(lambda: client.put_records(StreamName="http_many", Records=[{"Data": b"x"}]))
+
+    recording = Recording(time, [node])
+    recording.run(20, work)
+    assert _streams_by_alert(recording) == {REJECTED: {"http_one", "http_many"}}
 
 
 def a_stream_is_named_if_its_calls_succeed_and_the_records_of_one_shard_fail(time, cluster, tmp_path):

@@ -16,6 +16,7 @@ pub(crate) struct PutMeter {
     /// Records that an earlier call stored. They are successful, but not incoming.
     repeated: u64,
     throttled: u64,
+    is_invalid: bool,
 }
 
 impl PutMeter {
@@ -27,7 +28,13 @@ impl PutMeter {
             stored: 0,
             repeated: 0,
             throttled: 0,
+            is_invalid: false,
         }
+    }
+
+    /// The call then counts like one that was found invalid before it began.
+    pub fn mark_invalid(&mut self) {
+        self.is_invalid = true;
     }
 
     pub fn count_repeated(&mut self, result: RecordResult) {
@@ -77,6 +84,11 @@ impl PutMeter {
 
     /// Records the call at the stream level.
     pub fn finish(self, gateway: &Gateway, map: &StreamMap, operation: Operation) {
+        if self.is_invalid {
+            record_rejected_put(gateway, map);
+            return;
+        }
+
         let [total, bytes, stored, throttled] =
             [self.total, self.bytes, self.stored, self.throttled].map(|count| count as f64);
         let successful = (stored + self.repeated as f64).min(total - throttled);

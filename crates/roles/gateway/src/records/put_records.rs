@@ -80,7 +80,7 @@ pub(crate) async fn put(
         }
 
         // Not before the lookup: an earlier attempt may have stored the record while the stream was `AUTO`.
-        put.reject_keyless(operation)?;
+        put.reject_keyless(operation).inspect_err(|_| meter.mark_invalid())?;
         if let Err(error) = &capped {
             put.records.iter().for_each(|(position, _)| put.results[*position] = Some(Err(error.clone())));
             meter.count_capped(put.records.len() as u64);
