@@ -659,12 +659,14 @@ tests:
       - {alertname: AnabranchCertificateExpiring, eval_time: 15m}
 
   # tests/aws/monitoring/test_reader_alerts.py has the samples of a real node.
-  - name: a reader's alerts name it, also if its stream is unknown
+  - name: a reader's alerts name it, and it pages only if its stream is known
     interval: 1m
     input_series:
       - series: anabranch_kcl_lag_seconds{job="anabranch", instance="a", stream="", application="billing"}
         values: 0+60x70
-      - series: anabranch_kcl_retention_seconds{job="anabranch", instance="a", application="billing"}
+      - series: anabranch_kcl_lag_seconds{job="anabranch", instance="a", stream="refunds", application="ledger"}
+        values: 0+60x70
+      - series: anabranch_stream_retention_seconds{job="anabranch", instance="a", stream="refunds"}
         values: 7200x70
       - series: anabranch_stream_metric_max{job="anabranch", instance="a", stream="orders", metric="GetRecords.IteratorAgeMilliseconds"}
         values: 0+60000x40 stale
@@ -675,7 +677,12 @@ tests:
         exp_alerts:
           - exp_labels: {job: anabranch, kind: kcl, reader: billing, severity: warning}
             exp_annotations:
-              summary: Reader billing (kcl) of stream unknown is 30m 0s behind, and does not catch up.
+              summary: >-
+                Reader billing (kcl) may be 30m 0s behind. Its stream is unknown: name it in the lease table's tag aws:anabranch:stream.
+              runbook: docs/operations/runbook.md#anabranchreaderlagging
+          - exp_labels: {job: anabranch, kind: kcl, reader: ledger, stream: refunds, severity: warning}
+            exp_annotations:
+              summary: Reader ledger (kcl) of stream refunds is 30m 0s behind, and does not catch up.
               runbook: docs/operations/runbook.md#anabranchreaderlagging
           - exp_labels: {job: anabranch, kind: poller, stream: orders, severity: warning}
             exp_annotations:
@@ -685,7 +692,7 @@ tests:
       - alertname: AnabranchReaderLosingRecords
         eval_time: 70m
         exp_alerts:
-          - exp_labels: {job: anabranch, kind: kcl, reader: billing, severity: critical}
+          - exp_labels: {job: anabranch, kind: kcl, reader: ledger, stream: refunds, severity: critical}
             exp_annotations:
-              summary: Reader billing (kcl) of stream unknown has 50m 0s left until it loses records.
+              summary: Reader ledger (kcl) of stream refunds has 50m 0s left until it loses records.
               runbook: docs/operations/runbook.md#anabranchreaderlosingrecords

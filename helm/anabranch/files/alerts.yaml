@@ -494,10 +494,7 @@ groups:
         expr: >-
           clamp_min(
             anabranch:stream_retention_seconds{job="anabranch"}
-            - on (job, namespace, stream) group_right () anabranch:reader_lag_seconds{job="anabranch"}
-            or max by (job, namespace, reader) (
-              label_replace(last_over_time(anabranch_kcl_retention_seconds{job="anabranch"}[10m]), "reader", "$1", "application", "(.*)")
-            ) - on (job, namespace, reader) group_right () anabranch:reader_lag_seconds{job="anabranch", stream=""},
+            - on (job, namespace, stream) group_right () anabranch:reader_lag_seconds{job="anabranch"},
             0
           )
 
@@ -526,17 +523,19 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            Reader {{ with $labels.reader }}{{ . }} {{ end }}({{ $labels.kind }}) of stream {{ or $labels.stream "unknown" }}
-            is {{ $value | humanizeDuration }} behind, and does not catch up.
+            Reader {{ with $labels.reader }}{{ . }} {{ end }}({{ $labels.kind }})
+            {{ with $labels.stream }}of stream {{ . }} is {{ $value | humanizeDuration }} behind, and does not catch up.
+            {{- else }}may be {{ $value | humanizeDuration }} behind. Its stream is unknown: name it in the lease table's
+            tag aws:anabranch:stream.{{ end }}
           runbook: docs/operations/runbook.md#anabranchreaderlagging
 
-      # It has used half of the retention period.
+      # It has used half of the retention period. A reader whose stream is unknown never pages.
       - alert: AnabranchReaderLosingRecords
         expr: anabranch:reader_time_left_seconds{job="anabranch"} < anabranch:reader_stalled_lag_seconds{job="anabranch"}
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: >-
-            Reader {{ with $labels.reader }}{{ . }} {{ end }}({{ $labels.kind }}) of stream {{ or $labels.stream "unknown" }}
+            Reader {{ with $labels.reader }}{{ . }} {{ end }}({{ $labels.kind }}) of stream {{ $labels.stream }}
             has {{ $value | humanizeDuration }} left until it loses records.
           runbook: docs/operations/runbook.md#anabranchreaderlosingrecords

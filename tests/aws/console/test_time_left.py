@@ -30,5 +30,5 @@ def a_stopped_application_shows_its_time_left_on_every_page(monkeypatch, start_n
 
     time.skip(10 * HOUR)
     tab.open("consumers/kcl/billing?stream=orders")
-    expect(tab.page.get_by_role("heading", name="Lost records")).to_be_visible()
+    expect(tab.page.get_by_role("heading", name="Possibly lost records")).to_be_visible()
     expect(tab.page.get_by_role("table").last.get_by_role("row")).to_have_count(2)

@@ -118,7 +118,6 @@ def streams_of_the_same_second_are_told_apart_by_a_record_and_stay_so_after_its_
     _put(client, older)
     time.skip(2 * HOUR)
     _wait_for_hours(node, {(newer, "by-record"): 0, ("", "unclear"): 3, (newer, "by-name"): 3})
-    assert f'anabranch_kcl_retention_seconds{{application="unclear"}} {DAY}\n' in page(node.api, "/metrics")
 
     _put(client, newer)
     time.skip(23 * HOUR)
@@ -252,7 +251,7 @@ def describe_names_the_period_whose_records_are_lost_even_after_a_longer_retenti
     time.skip(20 * HOUR)
     kept = time.now()
     _put(client, "orders")
-    assert gaps() == [] and b"lost" not in describe()
+    assert gaps() == [] and b"gaps" not in describe()
 
     time.skip(10 * HOUR)
     _wait_for_hours(node, {("orders", "billing"): 10})
@@ -262,7 +261,92 @@ def describe_names_the_period_whose_records_are_lost_even_after_a_longer_retenti
         start, end = (datetime.fromisoformat(gap[name]) for name in ("start", "end"))
         assert gap["shard_id"] == FIRST_SHARD and start < before and HOUR < (end - before).total_seconds()
         assert (end - kept).total_seconds() < 2 * MINUTE
-        assert b"have already expired unprocessed" in describe()
+        assert b"it may have lost records" in describe()
+
+
+def a_reader_of_an_idle_stream_has_a_gap_only_if_it_left_a_record_unread(time, start_node):
+    node = start_node("--stream=orders:1", "--stream=empty:1", environment=time.environment)
+    client, commands = clients.kinesis(node.api, attempts=5), Commands(node.api, **time.environment)
+    LeaseTable(node.api, "unstarted").checkpoint("TRIM_HORIZON")
+    LeaseTable(node.api, "stopped").checkpoint(_put(client, "orders")["SequenceNumber"])
+    LeaseTable(node.api, "healthy").checkpoint(_put(client, "orders")["SequenceNumber"])
+    commands.output("consume", "orders", "--group", "group", "--from", "start", "--count", 2)
+    time.skip(30 * HOUR)
+    LeaseTable(node.api, "new").checkpoint("TRIM_HORIZON")
+
+    def with_gaps(stream="orders", readers=("unstarted", "stopped", "healthy", "group", "new")):
+        return {reader for reader in readers if commands.json("consumer", "describe", stream, reader)["gaps"]}
+
+    wait_until(lambda: with_gaps(readers=["stopped"]), "the expiry")
+    assert with_gaps() == {"unstarted", "stopped"}
+    assert with_gaps("empty", ["unstarted"]) == set()
+    _put(client, "orders")
+    assert with_gaps() == {"unstarted", "stopped"}
+
+
+def an_unknown_stream_pages_nobody_and_a_lease_at_latest_raises_no_alert(time, start_node):
+    node = start_node("--stream=empty:1", "--stream=orders:1", environment=time.environment)
+    client = clients.kinesis(node.api, attempts=5)
+    Commands(node.api, **time.environment).output("stream", "retention", "orders", "1h")
+    _split(client, "orders")
+    LeaseTable(node.api, "oldest").checkpoint("TRIM_HORIZON")
+    LeaseTable(node.api, "latest").checkpoint("LATEST")
+
+    recording = Recording(time, [node])
+    recording.run(56, lambda: _put(client, "orders"))
+    [alert] = recording.alerts("AnabranchReaderLagging", "AnabranchReaderLosingRecords")
+    assert (alert.name, alert.labels["reader"]) == ("AnabranchReaderLagging", "oldest")
+    assert "stream" not in alert.labels
+
+
+def checkpoints_from_before_a_stream_was_created_again_are_explained_and_behind(time, start_node):
+    node = start_node("--stream=orders:1", environment=time.environment)
+    client, commands = clients.kinesis(node.api, attempts=5), Commands(node.api, **time.environment)
+    table = LeaseTable(node.api, "billing").checkpoint(_put(client, "orders")["SequenceNumber"])
+    time.skip(MINUTE)
+    wait_until(lambda: table.stored_stream() == "orders", "the table's tag")
+    assert "problem" not in commands.json("consumer", "describe", "orders", "billing")
+
+    _delete(client, "orders")
+    Stream(node.api, "orders").create(1)
+    _put(client, "orders")
+    time.skip(3 * HOUR)
+    _wait_for_hours(node, {("orders", "billing"): 3})
+    described = commands.output("consumer", "describe", "orders", "billing")
+    assert b"belong to an earlier stream" in described and b"delete the table billing" in described
+
+
+def the_deletion_of_a_stream_does_not_bind_its_tables_to_the_twin_that_remains(time, start_node):
+    node = start_node("--groups=2", environment=time.environment)
+    client = clients.kinesis(node.api, attempts=5)
+    own, twin, _ = _twins(client)
+
+    def shared_number():
+        numbers = {stream: _put(client, stream)["SequenceNumber"] for stream in (own, twin)}
+        if numbers[own] == numbers[twin]:
+            return numbers[own]
+        # The numbers follow the log index of each stream's group.
+        _put(client, min(numbers, key=numbers.get))
+        return None
+
+    billing = LeaseTable(node.api, "billing").checkpoint(wait_until(shared_number, "the same number in both streams"))
+    unstarted = LeaseTable(node.api, "unstarted").checkpoint("TRIM_HORIZON")
+    _put(client, twin)
+    time.skip(HOUR)
+    _wait_for_hours(node, {("", "billing"): 1, ("", "unstarted"): 1})
+
+    _delete(client, own)
+    node.kill()
+    node.restart()
+    for table in (billing, unstarted):
+        table.connect(node.api)
+    time.skip(HOUR)
+    _wait_for_hours(node, {("", "billing"): 2, (twin, "unstarted"): 2})
+    assert (billing.stored_stream(), unstarted.stored_stream()) == (None, None)
+
+    billing.checkpoint(_put(clients.kinesis(node.api, attempts=5), twin)["SequenceNumber"])
+    time.skip(MINUTE)
+    wait_until(lambda: billing.stored_stream() == twin, "the tag, after a new checkpoint")
 
 
 def a_lease_at_latest_leaves_only_an_upper_bound_for_the_time_left(node, client, new_name):

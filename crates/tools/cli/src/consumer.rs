@@ -110,6 +110,9 @@ struct Group {
     /// Only `describe` has them.
     #[serde(skip_serializing_if = "Option::is_none")]
     gaps: Option<Vec<Gap>>,
+    /// Why the workers cannot read, and the remedy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    problem: Option<String>,
 }
 
 /// A period whose records, if any, have expired unprocessed.
@@ -127,7 +130,9 @@ impl From<ExpiryGap> for Gap {
 }
 
 impl Group {
-    fn with_retention(self, retention_millis: Option<u64>) -> Self {
+    fn with_retention(self, summary: Option<&DescribeStreamSummaryResponse>) -> Self {
+        let retention = summary.and_then(|summary| Duration::try_from(summary.retention?).ok());
+        let retention_millis = retention.map(|retention| retention.as_millis() as u64);
         let time_left_millis = retention_millis.zip(self.lag_millis).map(|(kept, lag)| kept.saturating_sub(lag));
         Group { retention_millis, time_left_millis, ..self }
     }
@@ -155,9 +160,12 @@ pub(crate) async fn run(args: ConsumerArgs) -> anyhow::Result<()> {
                 }
                 described => described,
             };
-            let mut described = described?.with_retention(retention_millis(client, &group.stream).await);
+            let described = described?;
+            let summary = summary(client, &group.stream).await;
+            let mut described = described.with_retention(summary.as_ref());
             let gaps = client.expiry_gaps(&group.stream, group.name(), described.generation.is_none()).await?;
             described.gaps = Some(gaps.into_iter().map(Gap::from).collect());
+            described.problem = summary.and_then(|summary| problem(&described, &summary));
             output::list(listing, &described, to_text)
         }
         Command::Reset { group, from, kcl } => {
@@ -212,8 +220,8 @@ async fn list(client: &Client, stream: &str, listing: Listing) -> anyhow::Result
     // A group can be deleted after the listing.
     groups.retain(|group| !matches!(group, Err(error) if error.kind() == ErrorKind::NotFound));
     let groups: Vec<Group> = groups.into_iter().collect::<Result<_, _>>()?;
-    let retention = retention_millis(client, stream).await;
-    let groups = groups.into_iter().map(|group| group.with_retention(retention)).collect();
+    let summary = summary(client, stream).await;
+    let groups = groups.into_iter().map(|group| group.with_retention(summary.as_ref())).collect();
     output::list(listing, &Groups { groups }, |Groups { groups }| {
         let row = |group: &Group| [group.name.clone(), group.workers.len().to_string(), lag(group.lag_millis)];
         table(["GROUP", "WORKERS", "LAG"], groups.iter().map(row))
@@ -221,10 +229,22 @@ async fn list(client: &Client, stream: &str, listing: Listing) -> anyhow::Result
 }
 
 /// The right to describe a group does not include this call, so its failure is no error.
-async fn retention_millis(client: &Client, stream: &str) -> Option<u64> {
-    let request = DescribeStreamSummaryRequest { stream: stream_ref(stream) };
-    let summary = client.call(request, |c, request| async move { c.streams().describe_stream_summary(request).await });
-    Some(Duration::try_from(summary.await.ok()?.retention?).ok()?.as_millis() as u64)
+async fn summary(client: &Client, stream: &str) -> Option<DescribeStreamSummaryResponse> {
+    client.describe_stream(stream).await.ok()
+}
+
+/// Only a lease table can outlive its stream.
+fn problem(group: &Group, stream: &DescribeStreamSummaryResponse) -> Option<String> {
+    let created_s = u64::try_from(stream.created?.seconds).ok()?;
+    let mut checkpoints =
+        group.shards.iter().filter_map(|shard| SequenceNumber::parse(shard.sequence_number.as_ref()?).ok());
+    checkpoints.any(|checkpoint| checkpoint.epoch.created_s < created_s).then(|| {
+        format!(
+            "its checkpoints belong to an earlier stream, so it cannot read {}. If that stream was created again, \
+             stop the workers, delete the table {}, and start them at TRIM_HORIZON",
+            stream.name, group.name
+        )
+    })
 }
 
 async fn describe(client: &Client, stream: &str, name: &str, kcl: bool) -> Result<Group, Error> {
@@ -251,6 +271,7 @@ async fn describe(client: &Client, stream: &str, name: &str, kcl: bool) -> Resul
         time_left_millis: None,
         shards,
         gaps: None,
+        problem: None,
     })
 }
 
@@ -265,15 +286,16 @@ fn to_text(group: &Group) -> String {
     };
     let shards = table(["SHARD", "OWNER", "LAG", "CHECKPOINT"], group.shards.iter().map(row));
     let head = format!("name     {}\nkind     {kind}\nworkers  {workers}\nexpiry   {}", group.name, expiry(group));
+    let head = if let Some(problem) = &group.problem { format!("{head}\nproblem  {problem}") } else { head };
     let gaps = group.gaps.as_deref().unwrap_or_default();
     if gaps.is_empty() {
         return format!("{head}\n\n{shards}");
     }
 
     let row = |gap: &Gap| [gap.shard_id.clone(), gap.start.clone(), gap.end.clone()];
-    let gaps = table(["SHARD", "LOST FROM", "UNTIL"], gaps.iter().map(row));
-    let lost = "any records that arrived in these periods have already expired unprocessed";
-    format!("{head}\nlost     {lost}\n\n{gaps}\n\n{shards}")
+    let gaps = table(["SHARD", "GAP FROM", "UNTIL"], gaps.iter().map(row));
+    let note = "it may have lost records: if any arrived in these periods, they have expired";
+    format!("{head}\ngaps     {note}\n\n{gaps}\n\n{shards}")
 }
 
 /// A shard whose lag is unknown may lose records sooner.

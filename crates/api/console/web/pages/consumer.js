@@ -95,8 +95,8 @@ function Gaps({ gaps }) {
     { title: 'From', cell: gap => dateTime(gap.start) },
     { title: 'Until', cell: gap => dateTime(gap.end) },
   ];
-  return html`<${Card} title="Lost records"
-    note="Any records that arrived in these periods have already expired unprocessed">
+  return html`<${Card} title="Possibly lost records"
+    note="If any records arrived in these periods, they have expired">
     ${table(columns, gaps, gap => gap.shard)}
   <//>`;
 }

@@ -7,7 +7,7 @@ use crate::coordination::unexpected_reply;
 use crate::gateway::Gateway;
 use anabranch_api::{ApiError, GroupDescription, GroupSelector, RequestContext, ShardProgress};
 use anabranch_catalog::{Shard, StreamMap};
-use anabranch_cluster::{Attempt, ReadReply, ReadRequest, ShardKey, lineage};
+use anabranch_cluster::{Attempt, ReadGrant, ReadReply, ReadRequest, ShardKey, lineage};
 use anabranch_coordination::{Query, Reply};
 use anabranch_lease::Position;
 use anabranch_types::{Counter, ShardId};
@@ -110,7 +110,27 @@ pub(super) async fn first_record(
     shard: &Shard,
     from: Counter,
 ) -> Option<ReadReply> {
-    let read = ReadRequest {
+    gateway
+        .read_on_leader(lag_read(map, shard, from), gateway.deadline(context, gateway.options.read_timeout))
+        .await
+        .ok()
+}
+
+/// Describes a shard from `from` on. `None` if it cannot be read now.
+pub(super) async fn probe(
+    gateway: &Gateway,
+    context: &RequestContext,
+    map: &StreamMap,
+    shard: &Shard,
+    from: Counter,
+) -> Option<ReadGrant> {
+    let deadline = gateway.deadline(context, gateway.options.read_timeout);
+    let read = lag_read(map, shard, from);
+    gateway.call_shard(read, deadline, |node, read| async move { node.grant_read(read).await }).await.ok()?
+}
+
+fn lag_read(map: &StreamMap, shard: &Shard, from: Counter) -> ReadRequest {
+    ReadRequest {
         group: shard.group,
         shard: ShardKey { stream: map.stream.uid, shard: shard.id },
         from,
@@ -121,6 +141,5 @@ pub(super) async fn first_record(
         // No group has id 0, and a repeated read is never throttled. So measuring takes nothing from consumers.
         subscription: Some(read_budget(0, 0)),
         attempt: Attempt::Retry,
-    };
-    gateway.read_on_leader(read, gateway.deadline(context, gateway.options.read_timeout)).await.ok()
+    }
 }

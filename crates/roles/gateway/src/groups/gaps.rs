@@ -1,8 +1,8 @@
-//! The periods whose records have expired before a reader processed them.
+//! The periods in which records may have expired before a reader processed them.
 //!
-//! Nothing remains of expired records, so the gap of an idle shard is empty.
+//! A gap is no proof of a loss. Counters are not consecutive, and a restart forgets which records have expired.
 
-use super::describe::{CONCURRENT_READS, first_record};
+use super::describe::{CONCURRENT_READS, first_record, probe};
 use crate::gateway::Gateway;
 use anabranch_api::{ExpiryGap, RequestContext};
 use anabranch_catalog::StreamMap;
@@ -15,8 +15,8 @@ use std::time::Duration;
 #[derive(Clone, Copy)]
 pub(super) enum Unread {
     After(SequenceNumber),
-    /// A child that the reader has not reached.
-    Whole(ShardId),
+    /// A shard without a checkpoint, and a time before which the reader did not exist.
+    Whole(ShardId, Timestamp),
 }
 
 /// No younger record has ever expired. The catalog does not keep earlier periods.
@@ -50,12 +50,20 @@ async fn gap(gateway: &Gateway, context: &RequestContext, map: &StreamMap, unrea
             let is_old = start < if number.counter == Counter::ZERO { horizon } else { latest };
             (is_own && is_old).then_some((number.epoch.shard, number.counter, start))?
         }
-        Unread::Whole(id) => (id, Counter::ZERO, Some(map.shard(id)?.opened).filter(|opened| *opened < horizon)?),
+        Unread::Whole(id, since) => {
+            let start = map.shard(id)?.opened.max(since);
+            (start < horizon).then_some((id, Counter::ZERO, start))?
+        }
     };
     let Some(shard) = map.shard(id) else {
         let has_expired = id < map.shards().last()?.id;
         return has_expired.then_some(ExpiryGap { shard: id, start, end: latest });
     };
+
+    let unread = probe(gateway, context, map, shard, processed.next()).await?;
+    if unread.newest.is_none_or(|newest| newest <= processed) || unread.visible_from <= start {
+        return None;
+    }
 
     let reply = first_record(gateway, context, map, shard, processed).await?;
     let is_trimmed = reply.trimmed.is_some() && start >= horizon;

@@ -20,7 +20,7 @@ use anabranch_coordination::{Query, Reply};
 use anabranch_lease::Position;
 use anabranch_table::kcl::{self, Lease};
 use anabranch_table::{Page, Query as TableQuery, Read, Response, TableDescription};
-use anabranch_types::{AccountId, Counter, ShardId, StreamName, Timestamp};
+use anabranch_types::{AccountId, Counter, SequenceNumber, ShardId, StreamName, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A caller that is authorized to scan a lease table. Its reads of records and its writes go through the services that
@@ -58,14 +58,14 @@ pub(crate) async fn describe_kcl(
 ) -> Result<GroupDescription, ApiError> {
     gateway.refresh().await?;
     let map = resolve::served_stream(gateway, context, stream).await?;
-    let leases = read_leases(gateway, context, &table).await?;
+    let LeaseTable { leases, created_millis, .. } = read_table(gateway, context, &table).await?;
     let shards = unfinished(&leases, &map);
     let workers: BTreeSet<String> = shards.iter().filter_map(|(progress, _)| progress.owner.clone()).collect();
     Ok(GroupDescription {
         retention: map.stream.retention,
         workers: workers.into_iter().collect(),
         shards: with_lag(gateway, context, &map, shards).await,
-        gaps: gaps(gateway, context, &map, unread(&leases, &map)).await,
+        gaps: gaps(gateway, context, &map, unread(&leases, &map, Timestamp::from_millis(created_millis))).await,
         ..GroupDescription::default()
     })
 }
@@ -82,10 +82,13 @@ fn unfinished(leases: &[Lease], map: &StreamMap) -> Vec<Unmeasured> {
     shards
 }
 
-fn unread(leases: &[Lease], map: &StreamMap) -> Vec<Unread> {
+fn unread(leases: &[Lease], map: &StreamMap, table_created: Timestamp) -> Vec<Unread> {
     let leases = best_match(leases, map);
     let checkpoints = leases.iter().filter_map(|lease| lease.sequence_number()).map(Unread::After);
-    checkpoints.chain(without_lease(&leases, map).into_iter().map(Unread::Whole)).collect()
+    let at_start =
+        leases.iter().filter(|lease| lease.checkpoint == kcl::TRIM_HORIZON).filter_map(|lease| lease.shard());
+    let whole = at_start.chain(without_lease(&leases, map)).map(|shard| Unread::Whole(shard, table_created));
+    checkpoints.chain(whole).collect()
 }
 
 fn best_match<'a>(leases: &'a [Lease], map: &StreamMap) -> Vec<&'a Lease> {
@@ -138,6 +141,8 @@ struct LeaseTable {
     created_millis: u64,
     /// The value of [`binding::STREAM_TAG`].
     stream: Option<String>,
+    /// The value of [`binding::AMBIGUOUS_TAG`].
+    ambiguous: Option<String>,
     leases: Vec<Lease>,
 }
 
@@ -173,7 +178,8 @@ async fn read_table(gateway: &Gateway, context: &RequestContext, table: &str) ->
         read.start_after = page.last_key;
         if read.start_after.is_none() {
             let stream = described.definition.tags.remove(binding::STREAM_TAG);
-            return Ok(LeaseTable { created_millis: described.created_millis, stream, leases });
+            let ambiguous = described.definition.tags.remove(binding::AMBIGUOUS_TAG);
+            return Ok(LeaseTable { created_millis: described.created_millis, stream, ambiguous, leases });
         }
     }
 }
@@ -232,16 +238,23 @@ fn stream_of(lease: &Lease, map: &ShardMap, account: AccountId) -> Option<Stream
     owners.next().is_none().then(|| first.stream.name.clone())
 }
 
+/// Whether a checkpoint is older than the stream. No shard accepts it, so KCL reads nothing.
+fn predates(checkpoint: SequenceNumber, map: &StreamMap) -> bool {
+    checkpoint.epoch.created_s < map.stream.created.as_secs()
+}
+
 /// `None` for a finished or unknown shard.
 fn progress(lease: &Lease, map: &StreamMap) -> Option<Unmeasured> {
     let shard = map.shard(lease.shard()?)?;
     let sub_sequence_number = lease.sub_sequence_number;
-    let sequence_number = lease.sequence_number().filter(|number| number.epoch == shard.epoch());
+    let sequence_number =
+        lease.sequence_number().filter(|number| number.epoch == shard.epoch() || predates(*number, map));
     let checkpoint = sequence_number.map(|sequence_number| Checkpoint { sequence_number, sub_sequence_number });
     let position = match lease.checkpoint.as_str() {
         kcl::SHARD_END => return None,
         kcl::TRIM_HORIZON => Some(Position::Counter(Counter::ZERO)),
         kcl::AT_TIMESTAMP => sub_sequence_number.map(|millis| Position::Timestamp(Timestamp::from_millis(millis))),
+        _ if sequence_number.is_some_and(|number| predates(number, map)) => Some(Position::Counter(Counter::ZERO)),
         // LATEST has no position.
         _ => checkpoint.map(Position::Checkpoint),
     };

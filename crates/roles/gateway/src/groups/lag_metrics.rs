@@ -155,19 +155,12 @@ async fn measure_groups(gateway: &Gateway, groups: &[ListedGroup]) -> (BTreeMap<
 fn render_applications(mut measured: Vec<ApplicationLag>) -> String {
     let mut lags =
         Gauge::new("anabranch_kcl_lag_seconds", "Age of the oldest record after the application's checkpoints.");
-    let mut retentions = Gauge::new(
-        "anabranch_kcl_retention_seconds",
-        "For an application whose stream is unknown, the shortest retention of the streams that it may read.",
-    );
     measured.sort_by_key(|application| Reverse(application.lag));
-    for ApplicationLag { table, stream, lag, retention } in measured.into_iter().take(KCL_SERIES_MAX) {
+    for ApplicationLag { table, stream, lag } in measured.into_iter().take(KCL_SERIES_MAX) {
         let name = stream.as_ref().map_or("", StreamName::as_str);
         lags.set(format!(r#"stream="{name}",application="{table}""#), lag.as_secs_f64());
-        if stream.is_none() {
-            retentions.set(format!(r#"application="{table}""#), retention.as_secs_f64());
-        }
     }
-    [lags, retentions].map(|gauge| gauge.render()).concat()
+    lags.render()
 }
 
 #[cfg(test)]
@@ -186,7 +179,6 @@ mod tests {
             table: format!("table-{number}"),
             stream: StreamName::new("orders").ok(),
             lag: Duration::from_secs(number as u64),
-            retention: Duration::MAX,
         };
         let text = render_applications((0..=KCL_SERIES_MAX).map(application).collect());
         assert_eq!(text.lines().filter(|line| !line.starts_with('#')).count(), KCL_SERIES_MAX);

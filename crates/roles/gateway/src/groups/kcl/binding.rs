@@ -3,7 +3,7 @@
 //! The evidence is a checkpoint's record or a shard, and both expire. The tag outlives them, the stream and this node.
 
 use super::identify::{fits, probed_checkpoints};
-use super::{LeaseTable, describe_table};
+use super::{LeaseTable, describe_table, predates};
 use crate::coordination;
 use crate::gateway::Gateway;
 use crate::groups::describe::first_record;
@@ -18,6 +18,8 @@ use std::sync::Arc;
 
 /// Tools such as Terraform leave tags with this prefix alone. An empty value stands for a deleted stream.
 pub(super) const STREAM_TAG: &str = "aws:anabranch:stream";
+/// A checkpoint whose record several streams had. It identifies none of them, even after the others are deleted.
+pub(super) const AMBIGUOUS_TAG: &str = "aws:anabranch:ambiguous-checkpoint";
 
 type Streams = Vec<Arc<StreamMap>>;
 
@@ -26,9 +28,13 @@ pub(super) async fn stored_stream(gateway: &Gateway, context: &RequestContext, t
     describe_table(gateway, context, table).await.ok()?.definition.tags.remove(STREAM_TAG)
 }
 
-/// A failure, as at the limit of tags, only makes the next survey search again.
 pub(super) async fn store_stream(gateway: &Gateway, context: &RequestContext, table: &str, stream: &str) {
-    let tag = TableChange::Tag([(STREAM_TAG.to_owned(), stream.to_owned())].into());
+    store_tag(gateway, context, table, STREAM_TAG, stream).await;
+}
+
+/// A failure, as at the limit of tags, only makes the next survey search again.
+async fn store_tag(gateway: &Gateway, context: &RequestContext, table: &str, key: &str, value: &str) {
+    let tag = TableChange::Tag([(key.to_owned(), value.to_owned())].into());
     let command = Command::Table(TableCommand::ChangeTable(table.to_owned(), vec![tag]));
     coordination::execute(gateway, context, command).await.ok();
 }
@@ -43,6 +49,19 @@ pub(super) struct StreamSearch<'a> {
     pub leases: &'a [Lease],
 }
 
+/// The result of a search.
+pub(super) enum Source {
+    Known(Arc<StreamMap>),
+    /// The streams that the application may read. Empty if its stream was deleted.
+    Unknown(Streams),
+}
+
+impl From<Streams> for Source {
+    fn from(streams: Streams) -> Self {
+        if let [only] = &streams[..] { Source::Known(Arc::clone(only)) } else { Source::Unknown(streams) }
+    }
+}
+
 /// What the records of the checkpoints show.
 enum Evidence {
     /// A stream has one of the records. These are the streams that are not known to lack it.
@@ -53,42 +72,68 @@ enum Evidence {
 }
 
 impl StreamSearch<'_> {
-    /// The streams that the application may read. Empty if its stream was deleted.
-    pub async fn streams(&self) -> Result<Streams, ApiError> {
+    /// Stores only a stream that a record or a consumer names. The last candidate may have outlived the right one.
+    pub async fn source(&self) -> Result<Source, ApiError> {
         let stored = self.table.stream.as_deref();
-        let bound = self.matching(|map| Some(map.stream.name.as_str()) == stored && self.resembles(map));
+        let is_stored = |map: &StreamMap| Some(map.stream.name.as_str()) == stored;
+        let bound = self.matching(|map| is_stored(map) && self.resembles(map));
         let checkpoints = self.record_checkpoints();
+        let newest = checkpoints.first().copied();
         if let [only] = &bound[..] {
             // An application can move to another stream and keep its table.
-            let Some(&newest) = checkpoints.first() else { return Ok(bound) };
+            let Some(newest) = newest else { return Ok(bound.into()) };
             if self.has_record(only, newest).await != Some(false) {
-                return Ok(bound);
+                return Ok(bound.into());
             }
         }
 
         // The leases can be newer than this node's catalog.
         self.gateway.refresh().await?;
         let candidates = self.matching(|map| self.is_candidate(map));
-        let streams = match self.evidence(&candidates, &checkpoints).await {
-            Evidence::Found(streams) => streams,
-            _ if !bound.is_empty() => bound,
-            Evidence::None if stored.is_none() => {
-                let own = self.with_own_consumer(&candidates);
-                own.map_or(candidates, |own| vec![own])
+        let is_ambiguous = newest.is_some_and(|newest| self.table.ambiguous == Some(newest.to_string()));
+        let evidence = if is_ambiguous { Evidence::None } else { self.evidence(&candidates, &checkpoints).await };
+        let named = match evidence {
+            Evidence::Found(streams) if streams.len() > 1 => {
+                self.store_ambiguity(&streams, checkpoints[0]).await;
+                return Ok(Source::Unknown(streams));
             }
-            Evidence::None if checkpoints.is_empty() => self.with_own_consumer(&candidates).into_iter().collect(),
+            Evidence::Found(mut streams) => streams.pop(),
+            _ if !bound.is_empty() => return Ok(bound.into()),
+            Evidence::None if stored.is_none() || checkpoints.is_empty() => self.with_own_consumer(&candidates),
             Evidence::Deleted if stored.is_none() => {
                 store_stream(self.gateway, self.context, self.name, "").await;
-                Vec::new()
+                return Ok(Source::Unknown(Vec::new()));
             }
-            Evidence::None | Evidence::Deleted => Vec::new(),
+            Evidence::None | Evidence::Deleted => None,
         };
-        if let [only] = &streams[..]
-            && stored != Some(only.stream.name.as_str())
-        {
-            store_stream(self.gateway, self.context, self.name, only.stream.name.as_str()).await;
+
+        Ok(match named {
+            Some(map) => {
+                if !is_stored(&map) {
+                    store_stream(self.gateway, self.context, self.name, map.stream.name.as_str()).await;
+                }
+                Source::Known(map)
+            }
+            None if stored.is_some() => self.matching(|map| is_stored(map) && self.is_successor(map)).into(),
+            None if is_ambiguous => Source::Unknown(candidates),
+            None => candidates.into(),
+        })
+    }
+
+    /// A stream that cannot be read now does not count, because a later search may rule it out.
+    async fn store_ambiguity(&self, streams: &[Arc<StreamMap>], checkpoint: SequenceNumber) {
+        let mut holders = 0;
+        for map in streams {
+            holders += usize::from(self.has_record(map, checkpoint).await == Some(true));
         }
-        Ok(streams)
+        if holders > 1 {
+            store_tag(self.gateway, self.context, self.name, AMBIGUOUS_TAG, &checkpoint.to_string()).await;
+        }
+    }
+
+    /// Whether the stream was created again after a checkpoint.
+    fn is_successor(&self, map: &StreamMap) -> bool {
+        self.leases.iter().filter_map(Lease::sequence_number).any(|checkpoint| predates(checkpoint, map))
     }
 
     fn matching(&self, is_wanted: impl Fn(&StreamMap) -> bool) -> Streams {

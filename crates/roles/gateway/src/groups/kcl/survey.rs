@@ -1,13 +1,13 @@
 //! Measures the lag of every KCL application, from the lease tables.
 
-use super::binding::StreamSearch;
+use super::binding::{Source, StreamSearch};
 use super::{query, read_table, unfinished};
 use crate::coordination::unexpected_reply;
 use crate::gateway::Gateway;
 use crate::groups::largest_lag::LagReads;
 use anabranch_api::{ApiError, RequestContext};
 use anabranch_catalog::{ShardMap, StreamMap};
-use anabranch_table::kcl::Lease;
+use anabranch_table::kcl::{self, Lease};
 use anabranch_table::{Query, Response};
 use anabranch_types::StreamName;
 use std::collections::BTreeMap;
@@ -19,10 +19,9 @@ const TABLES_PER_PAGE: u32 = 100;
 /// The lag of an application in one stream.
 pub(in crate::groups) struct ApplicationLag {
     pub table: String,
-    /// `None` if the leases fit several streams. The lag and retention are then the most alarming ones.
+    /// `None` if it is unknown. The lag is then the largest among the streams that fit the leases.
     pub stream: Option<StreamName>,
     pub lag: Duration,
-    pub retention: Duration,
 }
 
 #[derive(Default)]
@@ -46,40 +45,30 @@ impl Survey {
             }
 
             for (stream, leases) in by_stream {
-                let candidates = if let Some(stream) = stream {
-                    streams_named(&gateway.view.load().map, &stream, &leases)
+                let source = if let Some(stream) = stream {
+                    streams_named(&gateway.view.load().map, &stream, &leases).into()
                 } else {
                     let search = StreamSearch { gateway, context, name: &name, table: &table, leases: &leases };
-                    search.streams().await.unwrap_or_default()
+                    let Ok(source) = search.source().await else { continue };
+                    source
                 };
-                let Some((lag, retention)) = self.worst_lag(gateway, context, &candidates, &leases).await else {
-                    continue;
+                let (stream, candidates) = match source {
+                    Source::Known(map) => (Some(map.stream.name.clone()), vec![map]),
+                    // Only the children of some candidate's shards would have a lag.
+                    Source::Unknown(_) if leases.iter().all(|lease| lease.checkpoint == kcl::LATEST) => continue,
+                    Source::Unknown(candidates) => (None, candidates),
                 };
-                let stream = if let [only] = &candidates[..] { Some(only.stream.name.clone()) } else { None };
-                lags.push(ApplicationLag { table: name.clone(), stream, lag, retention });
+
+                let mut largest = None;
+                for map in &candidates {
+                    largest =
+                        largest.max(self.reads.largest_lag(gateway, context, map, unfinished(&leases, map)).await);
+                }
+                lags.extend(largest.map(|lag| ApplicationLag { table: name.clone(), stream, lag }));
             }
         }
         self.reads.end_round();
         Ok(lags)
-    }
-
-    /// The largest lag, and the shortest retention of a candidate with unread records. A wrong guess thus raises a
-    /// needless alert, but never hides one. `None` if no lag is known.
-    async fn worst_lag(
-        &mut self,
-        gateway: &Gateway,
-        context: &RequestContext,
-        candidates: &[Arc<StreamMap>],
-        leases: &[Lease],
-    ) -> Option<(Duration, Duration)> {
-        let mut measured = Vec::new();
-        for map in candidates {
-            let lag = self.reads.largest_lag(gateway, context, map, unfinished(leases, map)).await;
-            measured.extend(lag.map(|lag| (lag, map.stream.retention)));
-        }
-        let largest = measured.iter().map(|(lag, _)| *lag).max()?;
-        let (_, retention) = measured.into_iter().map(|(lag, retention)| (lag.is_zero(), retention)).min()?;
-        Some((largest, retention))
     }
 }
 
