@@ -52,7 +52,7 @@ pub use warnings::key_file_mode_warning;
 use anabranch_catalog::{NodeName, NodeRoles};
 use anabranch_gateway::CallsPerSecond;
 use anabranch_http::TlsName;
-use anabranch_runtime::TASK_SPAN_TARGET;
+use anabranch_runtime::{DeferredSpan, TASK_SPAN_TARGET};
 use anabranch_telemetry::{LogFilter, LogFormat, OtlpEndpoint, TelemetryOptions};
 use anabranch_types::{AccountId, NodeId, Region};
 use std::borrow::Cow;
@@ -331,6 +331,7 @@ impl TelemetryConfig {
             service_name: "anabranch".to_owned(),
             node: node.map(|node| node.to_string()),
             untraced_targets: &[TASK_SPAN_TARGET],
+            enter_deferred_spans: DeferredSpan::enter_all,
         }
     }
 }

@@ -26,7 +26,7 @@ use anabranch_proto::latest::records_server::RecordsServer;
 use anabranch_proto::latest::resources_server::ResourcesServer;
 use anabranch_proto::latest::streams_server::StreamsServer;
 use anabranch_proto::timeout;
-use anabranch_runtime::{Env, Holder, Stalled};
+use anabranch_runtime::{DeferredSpan, Env, Holder, Stalled};
 use anabranch_telemetry::fields::SPAN_KIND;
 use anabranch_telemetry::{continue_trace, keep_if_traced};
 use anabranch_types::RequestId;
@@ -46,7 +46,7 @@ use tonic::body::Body;
 use tonic::codec::CompressionEncoding::Gzip;
 use tonic::codegen::Service;
 use tracing::field::Empty;
-use tracing::{Instrument, info_span};
+use tracing::info_span;
 use uuid::Uuid;
 
 /// The full names of the services.
@@ -229,9 +229,11 @@ impl Http2Protocol for GrpcApi {
             let uuid = Uuid::from_u128(id.0);
             let method = method_of(request.uri().path());
             let mut observation = Observation::begin(method, Arc::clone(&self.env.clock));
-            let span = info_span!("grpc_request", request_id = %uuid, method, { SPAN_KIND } = Empty);
-            continue_trace(&span, request.headers());
-            observation.span = keep_if_traced(|| span.clone());
+            let span = DeferredSpan::new(
+                move || info_span!("grpc_request", request_id = %uuid, method, { SPAN_KIND } = Empty),
+            );
+            continue_trace(span.span(), request.headers());
+            observation.span = keep_if_traced(|| span.span().clone());
             let bytes = if matches!(method, REFLECT | REFLECT_ALPHA) {
                 // An unauthenticated caller may share its connection with authenticated ones, so eviction ends only
                 // this call.
@@ -243,7 +245,7 @@ impl Http2Protocol for GrpcApi {
             let result = match self.permit_for(method) {
                 Ok(permit) => {
                     observation.permit = permit;
-                    self.route(request, connection, id, bytes.clone()).instrument(span).await
+                    span.instrument(self.route(request, connection, id, bytes.clone())).await
                 }
                 Err(full) => Err(full),
             };

@@ -13,7 +13,7 @@ use crate::sigv4::{BodyHash, Claim, Signer};
 use crate::unauthenticated::head_bytes;
 use crate::{backend, cors, dates, missing_service};
 use anabranch_api::{ApiError, ErrorCode, Numbering, Principal, RequestContext};
-use anabranch_runtime::{Charge, Env, Holder};
+use anabranch_runtime::{Charge, DeferredSpan, Env, Holder};
 use anabranch_telemetry::GaugeGuard;
 use anabranch_telemetry::fields::SPAN_KIND;
 use anabranch_telemetry::{continue_trace, keep_if_traced, record_failure};
@@ -26,7 +26,7 @@ use http_body_util::Either;
 use hyper::body::Body;
 use std::time::Duration;
 use tracing::field::Empty;
-use tracing::{Instrument, Span, debug, info_span};
+use tracing::{Span, debug, info_span};
 use uuid::Uuid;
 
 /// How long the server waits for a service past the request's deadline.
@@ -74,11 +74,13 @@ impl HttpServer {
     ) -> Response<ResponseBody> {
         let (request_id, id_2) = random_ids(&self.env);
         let operation = service.operation(head);
-        let span = info_span!("aws_request", %request_id, operation = operation.name, { SPAN_KIND } = Empty);
-        continue_trace(&span, &head.headers);
+        let span = DeferredSpan::new(
+            move || info_span!("aws_request", %request_id, operation = operation.name, { SPAN_KIND } = Empty),
+        );
+        continue_trace(span.span(), &head.headers);
 
         let exchange = Exchange { service, head, connection, request_id: RequestId(request_id.as_u128()), operation };
-        let mut response = self.respond(&exchange, body).instrument(span).await;
+        let mut response = span.instrument(self.respond(&exchange, body)).await;
 
         if response.status() == StatusCode::SERVICE_UNAVAILABLE {
             let millis = UNAVAILABLE_RETRY_MILLIS + self.env.random.u64() % UNAVAILABLE_RETRY_MILLIS;

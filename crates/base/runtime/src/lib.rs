@@ -11,6 +11,7 @@ mod backoff;
 mod blocking;
 mod clock;
 mod clock_jump;
+mod deferred_span;
 mod disk_space;
 pub mod durable;
 mod env;
@@ -30,6 +31,7 @@ pub use backoff::{Backoff, BackoffLimits};
 pub use blocking::{BlockingInPlace, blocking};
 pub use clock::{Clock, ManualClock, SimulatedClock, SystemClock};
 pub use clock_jump::{ClockJump, DRIFT_TOLERATED, JUMP_TOLERATED, Jump, SETTLED_AFTER, Trust};
+pub use deferred_span::DeferredSpan;
 pub use disk_space::DiskSpace;
 pub use env::Env;
 pub use memory::{

@@ -12,6 +12,7 @@ mod registry;
 pub use failure::{FailureCause, OnFailure, TaskFailure};
 pub use outcome::TaskOutcome;
 
+use crate::DeferredSpan;
 use failure::FirstFailure;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -24,7 +25,6 @@ use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
-use tracing::Instrument;
 
 /// The target of the span that carries a task's name. Trace exporters skip it because it lives as long as the task.
 pub const TASK_SPAN_TARGET: &str = "anabranch::task";
@@ -108,14 +108,15 @@ impl TaskGroup {
     fn spawn_boxed(&self, name: &'static str, on_failure: OnFailure, future: BoxedTask) {
         let Some(entry) = self.inner.enter(name) else { return };
         let id = entry.id();
-        let span = tracing::info_span!(target: TASK_SPAN_TARGET, parent: None, "task", name);
+        let span =
+            DeferredSpan::root(move || tracing::info_span!(target: TASK_SPAN_TARGET, parent: None, "task", name));
         let group = Arc::clone(&self.inner);
         let task = async move {
             let entry = entry;
             let result = AssertUnwindSafe(future).catch_unwind().await;
             group.ended(entry, on_failure, result);
         };
-        let handle = tokio::spawn(task.instrument(span));
+        let handle = tokio::spawn(span.instrument(task));
         self.inner.registry.set_abort_handle(id, handle.abort_handle());
     }
 

@@ -7,6 +7,7 @@
 //! them. Start with [`init`].
 
 mod declare;
+mod deferred_spans;
 mod escaping;
 mod false_alarms;
 pub mod fields;
@@ -24,6 +25,7 @@ mod trace_settings;
 mod traces;
 
 pub use declare::GaugeGuard;
+pub use deferred_spans::EnterSpans;
 pub use log_filter::{InvalidLogFilter, LogFilter};
 pub use logs::{end_logs, stderr_is_writable};
 pub use metrics::{BYTES_BUCKETS, COUNT_BUCKETS, Metrics, SECONDS_BUCKETS, describe as describe_metrics};

@@ -2,6 +2,7 @@
 //!
 //! A dedicated thread writes the lines, so a slow reader blocks no other thread.
 
+use crate::deferred_spans::{EnterSpans, WithDeferredSpans};
 use crate::escaping::{EscapedFields, EscapedJson};
 use crate::rate_limit::{self, RATE_LIMIT};
 use crate::{InvalidLogFilter, LogFormat, TelemetryOptions, false_alarms};
@@ -100,19 +101,25 @@ where
     // A summary stands for lines that passed the user's filter, so it passes too, whatever targets that filter names.
     let summaries = format!("{}=info", rate_limit::TARGET).parse().expect("a module path is a valid target");
     let filter = options.log_filter.to_directives()?.add_directive(summaries).and(false_alarms).and(RATE_LIMIT.clone());
-    Ok(formatter(options.log_format, stderr_takes_colour(), lines).with_filter(filter).boxed())
+    let formatter = formatter(options.log_format, stderr_takes_colour(), options.enter_deferred_spans, lines);
+    Ok(formatter.with_filter(filter).boxed())
 }
 
 /// Writes each event as exactly one line, whatever its fields contain.
-fn formatter<S, W>(format: LogFormat, has_colour: bool, lines: W) -> Box<dyn Layer<S> + Send + Sync>
+fn formatter<S, W>(format: LogFormat, has_colour: bool, enter: EnterSpans, lines: W) -> Box<dyn Layer<S> + Send + Sync>
 where
     S: Subscriber + for<'span> LookupSpan<'span>,
     W: for<'writer> MakeWriter<'writer> + Send + Sync + 'static,
 {
     let lines = tracing_subscriber::fmt::layer().with_writer(lines);
     match format {
-        LogFormat::Text => lines.with_ansi(has_colour).fmt_fields(EscapedFields).boxed(),
-        LogFormat::Json => lines.json().map_event_format(EscapedJson).boxed(),
+        LogFormat::Text => {
+            let lines = lines.with_ansi(has_colour).fmt_fields(EscapedFields);
+            lines.map_event_format(|format| WithDeferredSpans { format, enter }).boxed()
+        }
+        LogFormat::Json => {
+            lines.json().map_event_format(|format| EscapedJson(WithDeferredSpans { format, enter })).boxed()
+        }
     }
 }
 
@@ -146,7 +153,8 @@ mod tests {
     fn logged(format: LogFormat, text: &str) -> String {
         let captured = Captured::default();
         let output = captured.clone();
-        let subscriber = tracing_subscriber::registry().with(formatter(format, false, move || output.clone()));
+        let subscriber =
+            tracing_subscriber::registry().with(formatter(format, false, Vec::new, move || output.clone()));
         tracing::subscriber::with_default(subscriber, || {
             let span = tracing::info_span!("call", early = %text, late = tracing::field::Empty).entered();
             span.record("late", tracing::field::display(text));

@@ -1,10 +1,10 @@
 //! Telemetry options.
 
-use crate::{LogFilter, OtlpEndpoint};
+use crate::{EnterSpans, LogFilter, OtlpEndpoint};
 use std::str::FromStr;
 
 /// How telemetry behaves for the whole process.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct TelemetryOptions {
     pub log_filter: LogFilter,
     pub log_format: LogFormat,
@@ -16,6 +16,7 @@ pub struct TelemetryOptions {
     pub node: Option<String>,
     /// Targets of long-lived spans that appear in logs but not in traces.
     pub untraced_targets: &'static [&'static str],
+    pub enter_deferred_spans: EnterSpans,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

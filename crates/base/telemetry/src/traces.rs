@@ -165,6 +165,7 @@ mod tests {
                 service_name: "anabranch".to_owned(),
                 node: node.map(str::to_owned),
                 untraced_targets: &[],
+                enter_deferred_spans: Vec::new,
             };
             resource(&options, Box::new(Names(environment))).get(&Key::new(INSTANCE))
         };

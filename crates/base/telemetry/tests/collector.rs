@@ -17,6 +17,7 @@ async fn the_last_spans_are_sent_when_telemetry_ends() {
         service_name: "anabranch".to_owned(),
         node: Some("1".to_owned()),
         untraced_targets: &[],
+        enter_deferred_spans: Vec::new,
     };
     let telemetry = anabranch_telemetry::init(&options).expect("the first start");
     tracing::info_span!("aws_request", otel.kind = "server").in_scope(|| ());

@@ -12,6 +12,7 @@ fn without_an_exporter_the_spans_for_traces_are_not_created() {
         service_name: "anabranch".to_owned(),
         node: None,
         untraced_targets: &[],
+        enter_deferred_spans: Vec::new,
     };
     let _telemetry = anabranch_telemetry::init(&options).expect("the first start");
     assert_eq!(LevelFilter::current(), LevelFilter::INFO, "call sites of lower levels are skipped");

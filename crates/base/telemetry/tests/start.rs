@@ -15,6 +15,7 @@ async fn telemetry_starts_once_and_a_missing_collector_does_not_block_shutdown()
         service_name: "anabranch".to_owned(),
         node: Some("1".to_owned()),
         untraced_targets: &[],
+        enter_deferred_spans: Vec::new,
     };
     let telemetry = anabranch_telemetry::init(&options).expect("the first start");
     assert!(matches!(anabranch_telemetry::init(&options), Err(TelemetryError::AlreadyStarted)));

@@ -3,7 +3,7 @@
 use crate::output::note;
 use crate::profile::Profile;
 use anabranch_client::{Client, ClientConfig};
-use anabranch_runtime::TASK_SPAN_TARGET;
+use anabranch_runtime::{DeferredSpan, TASK_SPAN_TARGET};
 use anabranch_telemetry::{LogFilter, LogFormat, Telemetry, TelemetryError, TelemetryOptions};
 use anabranch_types::ShardId;
 use clap::{Args, ValueEnum};
@@ -106,6 +106,7 @@ impl LogArgs {
             service_name: "anabranch".to_owned(),
             node: None,
             untraced_targets: &[TASK_SPAN_TARGET],
+            enter_deferred_spans: DeferredSpan::enter_all,
         })
     }
 }

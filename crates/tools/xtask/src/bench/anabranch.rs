@@ -137,7 +137,7 @@ fn groups_with_shards(node: SocketAddr) -> usize {
     shards.filter_map(|shard| shard["group"].as_u64()).collect::<BTreeSet<_>>().len()
 }
 
-/// The default configuration, except for the zones, the limits, TLS and a quieter log.
+/// The default configuration, except for the zones, the limits and TLS.
 fn config(harness: &Harness, deployment: &Deployment, system: System, index: usize, groups: usize) -> String {
     let (id, listen, peer) = (index + 1, deployment.addresses[index], deployment.peers[index]);
     let cluster = if deployment.peers.len() == 1 {
@@ -158,7 +158,7 @@ fn config(harness: &Harness, deployment: &Deployment, system: System, index: usi
     format!(
         "data_dir = {data:?}\nlisten = \"{listen}\"\nlimits = \"{limits}\"\ncall_limits = \"off\"\n\
          groups = {groups}\n{tls}\n[[credentials]]\n{CREDENTIAL}\n\n\
-         [cluster]\n{cluster}\n\n[telemetry]\nlog_filter = \"warn,openraft=error\"\n"
+         [cluster]\n{cluster}\n"
     )
 }
 
