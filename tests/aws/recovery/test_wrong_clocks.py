@@ -72,6 +72,14 @@ def _wait_for_delay(api, hours):
     wait_until(has_delay, f"a delay of {hours} hours")
 
 
+def _wait_for_skew(api):
+    def sees_skew():
+        found = re.search(r"\nanabranch_metadata_clock_difference_seconds (.*)", page(api, "/metrics") or "")
+        return found and float(found[1]) > 3600
+
+    wait_until(sees_skew, "a reading of the other clocks")
+
+
 def _wait_for_expiry(api, read_log):
     """Waits for two passes of expiry on the leader of each shard, because the first may run during the start.
 
@@ -168,6 +176,27 @@ def nodes_that_join_after_a_clock_step_spare_the_misdated_records(make_cluster, 
     for member in cluster.running():
         assert _hours_ahead(member.api) == [-64, -64]
         _wait_for_delay(member.api, 64)
+
+
+def a_confirmation_spares_the_records_from_before_a_correction_in_a_rolling_restart(make_cluster, tmp_path):
+    behind = shifted_clock(tmp_path, -240)
+    cluster = make_cluster()
+    members = [_add_server(cluster, behind) for _ in range(3)]
+    run = Commands(members[0].api, **KEYS, **behind).output
+    run("health", "--wait")
+    run("stream", "create", "orders")
+    run("put", "orders", stdin=b"before")
+
+    for member in reversed(members):
+        member.stop()
+        member.place.environment = {}
+        member.start()
+        if member is not members[0]:
+            _wait_for_skew(member.api)
+    run = Commands(members[0].api, **KEYS).output
+    run("health", "--wait")
+    assert b"deleted no records" in run("node", "confirm-clock")
+    assert run("tail", "orders", "--from=start", "--exit-at-end").split() == [b"before"]
 
 
 def dev_dates_records_by_the_clock_after_a_sleep_and_delays_deletion(start_node, tmp_path):

@@ -103,6 +103,24 @@ impl Timeline {
         self.gaps.push(gap);
     }
 
+    /// Counts `span` of the newest gaps as corrections, including those that already are.
+    pub(crate) fn count_as_step(&mut self, span: Duration) {
+        for at in (0..self.gaps.len()).rev() {
+            let missing = span.saturating_sub(self.delay().stepped);
+            let gap = self.gaps[at];
+            if gap.is_correction || missing <= GAP_TOLERATED {
+                continue;
+            }
+
+            self.gaps[at].is_correction = true;
+            let shutdown = gap.length.saturating_sub(missing);
+            if shutdown > GAP_TOLERATED && self.gaps.len() < Timeline::GAPS_MAX {
+                self.gaps[at].length = missing;
+                self.gaps.insert(at, Gap { length: shutdown, ..gap });
+            }
+        }
+    }
+
     /// Forgets a gap once every record from before it has had its `retention`.
     pub(crate) fn release(&mut self, retention: Duration) {
         self.gaps.retain(|gap| gap.age < retention.max(PROVEN_AFTER));

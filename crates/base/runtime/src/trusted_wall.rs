@@ -96,6 +96,12 @@ impl TrustedWall {
         reading.timeline.expected = None;
     }
 
+    /// Notes that a running node is `span` behind this one. That much of the gaps was then no shutdown of the cluster,
+    /// as when clocks are corrected in a rolling restart.
+    pub fn note_peer_behind(&self, clock: &dyn Clock, span: Duration) {
+        self.read(clock).timeline.count_as_step(span);
+    }
+
     /// Forgets the gaps of shutdowns. A correction stays, because new records from before it look old.
     pub fn confirm_shutdowns(&self, clock: &dyn Clock) {
         let mut reading = self.read(clock);

@@ -187,3 +187,17 @@ fn no_sequence_of_wrong_clocks_within_a_day_moves_deletion_past_the_uptime() {
         }
     }
 }
+
+#[test]
+fn a_confirmation_keeps_as_much_of_a_gap_as_a_running_peer_is_behind() {
+    for (behind, kept) in [(Duration::from_secs(60), 0), (hours(10), 10), (hours(40), 40), (hours(YEAR), 40)] {
+        let node = Node::start(hour(40));
+        node.wall.note_peer_behind(&node.clock, behind);
+        node.wall.note_peer_behind(&node.clock, behind);
+        assert_eq!(node.times(), [hour(40), hour(40 - kept), START], "{behind:?}");
+
+        let node = node.restart(hour(40));
+        node.confirm();
+        assert_eq!(node.times(), [hour(40), hour(40 - kept), hour(40 - kept)], "{behind:?}");
+    }
+}

@@ -70,8 +70,11 @@ async fn observe(service: &MetadataService, map: &ShardMap, history: &mut Histor
     let poll = ReportPoll::new(&service.router, map);
     // The send fails unless the node's monitor is waiting.
     let _ = metadata.polls.send(poll.clone());
+    let polled_at = metadata.env.now();
     let times = service.router.wall_times(map.nodes().map(|node| node.id).collect());
     let (reports, times) = join(poll.within(REPORT_TIMEOUT), times).await;
+    let behind_ms = times.values().map(|one| polled_at.millis_since(one.stamped)).max().unwrap_or(0);
+    metadata.env.wall.note_peer_behind(&*metadata.env.clock, Duration::from_millis(behind_ms));
     metadata.observations.send_modify(|observations| observations.update(map, &reports));
 
     let History { clocks, disks, tiers } = history;

@@ -67,7 +67,11 @@ fn to_text(Outcome { now_ms, dry_run, plan }: &Outcome) -> String {
     for (verb, streams) in [(deleted, &plan.deleted), (spared, &plan.spared)] {
         lines.extend(streams.iter().map(|of| {
             let bytes = size(of.bytes_max);
-            format!("{verb} the records of {} from before {} (at most {bytes} on disk)", of.stream, date(of.before_ms))
+            format!(
+                "{verb} the records of {} from before {} (at most {bytes} on local disks)",
+                of.stream,
+                date(of.before_ms)
+            )
         }));
     }
     if !plan.spared.is_empty() {
@@ -83,6 +87,9 @@ fn to_text(Outcome { now_ms, dry_run, plan }: &Outcome) -> String {
         ));
     } else if plan.deleted.is_empty() {
         lines.push(format!("{deleted} no records"));
+    }
+    if *dry_run {
+        lines.push("the other records of unprotected streams would expire sooner by the shutdowns' length".to_owned());
     }
     lines.join("\n")
 }
