@@ -129,6 +129,36 @@ def wrong_names_are_rejected_and_a_backup_from_after_a_trim_gets_a_warning(start
     assert b"from after a trim" in run.run(*restore, *AS_COPY).stderr
 
 
+def a_copy_names_the_last_backup_before_a_shortened_retention_or_a_trim(start_node, tmp_path):
+    api = start_node("--stream=orders:1").api
+    run = Commands(api)
+    backups = tmp_path / "backups"
+    put(api, "orders")
+
+    def back_up():
+        return run.json("backup", "create", backups)["id"]
+
+    def notes(name, *flags):
+        done = run.run("backup", "restore", backups, "--stream=orders", "--as", name, *flags)
+        assert done.returncode == 0, done.stderr
+        return done.stderr.decode()
+
+    back_up()
+    run.output("stream", "retention", "orders", "48h")
+    before = back_up()
+    assert "from after" not in notes("longer")
+
+    run.output("stream", "retention", "orders", "24h")
+    back_up()
+    last = back_up()
+    assert f"a shortened retention of orders: the last backup before it is --id {before}" in notes("shorter")
+    assert "from after" not in notes("chosen", "--id", last)
+
+    run.output("stream", "trim", "orders", "--before=now", "--yes", "--no-wait")
+    back_up()
+    assert f"a trim of orders: the last backup before it is --id {last}" in notes("trimmed")
+
+
 @pytest.mark.parametrize("is_release", [False, True], ids=["level", "release"])
 def an_older_node_restores_no_copy_under_any_name(start_node, tmp_path, monkeypatch, is_release):
     Commands(start_node("--stream=orders:1").api).output("backup", "create", tmp_path / "backups")

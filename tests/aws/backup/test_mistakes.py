@@ -4,6 +4,7 @@ import signal
 
 import boto3
 import clients
+import pytest
 from data_commands import Commands
 from restorable import DRILL
 from tiered import put, read
@@ -64,3 +65,23 @@ def the_last_backup_before_a_trim_or_a_recreated_table_or_group_is_kept(start_no
     target = start_node()
     Commands(target.api).output("backup", "restore", location, "--id", ids[3], DRILL)
     assert read(target.api, STREAM) == records
+
+
+@pytest.mark.parametrize("declared", [[], [f"--stream={STREAM}:1"]], ids=["empty", "declared"])
+def a_take_over_without_a_restore_names_the_backup_that_it_hides(start_node, tmp_path, declared):
+    location = tmp_path / "backups"
+    old = start_node(f"--stream={STREAM}:1").api
+    records = put(old, STREAM)
+    hidden = Commands(old).json("backup", "create", location)["id"]
+    api = start_node(*declared).api
+
+    def notes(api, command, *flags):
+        done = Commands(api).run("backup", command, location, *flags)
+        assert done.returncode == 0, done.stderr
+        return done.stderr.decode()
+
+    assert f"restore with --id {hidden}" in notes(api, "create", "--take-over")
+    assert f"restore with --id {hidden}" in notes(start_node().api, "restore")
+    assert "WARNING" not in notes(api, "restore", "--id", hidden)
+    assert read(api, STREAM) == records
+    assert "--id" not in notes(api, "create", "--take-over")

@@ -187,12 +187,25 @@ def restored_records_expire_by_their_timestamps_after_a_notice(start, tmp_path):
         site.run("stream", "delete", stream)
 
     notes = site.commands.run("backup", "restore", tmp_path / "backups", "--stream=lost").stderr.decode()
-    [hours] = re.findall(r"still served any records of lost .* --min-retention (\d+)", notes)
+    [hours] = re.findall(r"any records of lost that arrived .* --min-retention (\d+)", notes)
     site.run("backup", "restore", tmp_path / "backups", "--stream=kept", "--min-retention", hours)
     site.run_for(23 * HOUR)
     assert [site.read("lost"), site.read("kept")] == [[], [b"old"]]
     site.run_for(2 * HOUR)
     assert site.read("kept") == []
+
+
+def a_restore_advises_no_retention_for_records_that_are_older_than_a_year(start, tmp_path):
+    site = start()
+    site.create("orders", "24h")
+    created = site.commands.json("backup", "create", tmp_path / "backups")["created"]
+    site.stop_for(400 * DAY)
+
+    done = site.commands.run("backup", "restore", tmp_path / "backups", "--stream=orders", "--as=copy")
+    notes = done.stderr.decode()
+    [(first, last)] = re.findall(r"any records of orders that arrived from (\S+) to (\S+) expire", notes)
+    assert first <= last <= created
+    assert notes.count("no retention period keeps") == 2 and "--min-retention" not in notes
 
 
 def failovers_restarts_and_a_split_lose_no_running_time(start):

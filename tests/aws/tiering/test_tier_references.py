@@ -120,22 +120,66 @@ def the_successor_of_a_lost_cluster_adopts_its_objects_and_is_restored_in_turn(s
     assert read(third, "orders") == records
 
 
-def an_owner_that_comes_back_in_its_grace_period_ends_the_adoption_and_loses_nothing(start, tier, backups):
+def an_owner_that_comes_back_in_its_grace_period_ends_the_adoption_and_loses_nothing(start, tier, backups, capfd):
     source = start("--stream=orders:1", "--stream=other:1", grace="1h")
     put_object(source.api, "orders")
     others = put_object(source.api, "other")
-    _back_up(source.api, backups)
+    began = datetime.fromisoformat(_back_up(source.api, backups)["created"])
     source.stop()
-    api = start().api
-    Commands(api).output("backup", "restore", backups)
-    Commands(api).output("backup", "adopt-tier")
+    heir = start()
+    api = heir.api
+    run = Commands(api)
+    run.output("backup", "restore", backups)
+    run.output("health")
+    run.output("backup", "adopt-tier")
     wait_until(lambda: not tiered.storage(api, "orders")["tier"]["has_borrowed_objects"], "the adoption")
     own = put_object(api, "other")
     clients.kinesis(api).delete_stream(StreamName="other")
     wait_until(lambda: not in_tier(tier, own), "the deletion of the heir's own objects")
+    run.output("health")
     source.restart()
     wait_until(lambda: tiered.storage(api, "orders")["tier"]["has_borrowed_objects"], "its end")
     assert read(source.api, "other") == others
+
+    deadline = (began + timedelta(hours=1)).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+    warning = f"may delete objects that this one reads from {deadline} on. Stop it, revoke its write access"
+    wait_until(lambda: warning.encode() in run.run("health").stdout, "the warning")
+    assert tiered.metric(api, "anabranch_tier_failing") == 1
+    assert warning in capfd.readouterr().err
+    heir.stop()
+    run = Commands(heir.restart().api)
+    wait_until(lambda: warning.encode() in run.run("health").stdout, "the warning after a restart")
+    source.stop()
+    run.output("backup", "adopt-tier")
+    run.output("health", "--wait", "--timeout=30s")
+
+
+@pytest.mark.parametrize("grace", ["1h", "1s"], ids=["ahead", "passed"])
+def a_backup_of_borrowed_objects_has_no_later_deadline_than_their_owner(start, backups, grace):
+    source = start("--stream=orders:1", grace=grace).api
+    put_object(source, "orders")
+    owners = datetime.fromisoformat(_back_up(source, backups)["tier"]["kept_until"])
+    api = start(grace="2d").api
+    Commands(api).output("backup", "restore", backups)
+    wait_until(lambda: grace == "1h" or datetime.now(UTC) > owners, "the owner's deadline")
+    borrowers = datetime.fromisoformat(_back_up(api, backups)["tier"]["kept_until"])
+    assert owners - timedelta(minutes=1) < borrowers <= owners
+
+
+def an_adoption_names_the_folders_that_no_cluster_will_delete(start, tier, backups):
+    lost = start("--stream=orders:1", "--stream=secret:1", grace="1h")
+    put_object(lost.api, "secret")
+    [folder] = (str(path.parents[2].relative_to(tier)) for path in tiered.objects(tier))
+    put_object(lost.api, "orders")
+    Commands(lost.api).output("stream", "delete", "secret")
+    _back_up(lost.api, backups)
+    lost.kill()
+
+    run = Commands(start().api)
+    run.output("backup", "restore", backups)
+    done = run.run("backup", "adopt-tier", "--output=json")
+    assert json.loads(done.stdout)["abandoned_folders"] == [folder]
+    assert b"WARNING: no cluster will delete" in done.stderr and folder.encode() in done.stderr
 
 
 def an_owner_that_may_not_delete_still_rejects_an_adoption(start_node, backups):

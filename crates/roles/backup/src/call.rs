@@ -59,7 +59,7 @@ pub(crate) enum Call {
     /// The payload is an encoded [`anabranch_queue::ShardProgress`].
     ImportQueue(QueueKey, ShardId),
     /// The reply is an `Option<(Timestamp, Duration)>`: the time of [`anabranch_cluster::BackupCall::ExportTier`], and the
-    /// tier's grace period. The payload is the shard's row. `None` if it has none.
+    /// tier's grace period, or what is left of the owner's. The payload is the shard's row. `None` if it has none.
     ExportTier(StreamUid, ShardId),
     /// As [`anabranch_cluster::BackupCall::CheckTier`]. The reply is whether the cluster has a tier, with the row as its
     /// payload.

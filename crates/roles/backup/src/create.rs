@@ -181,6 +181,9 @@ impl Job<'_> {
     /// Like [`Job::admitted`], without the streams that have lost an object or have unwanted references.
     pub(crate) async fn base(&self, start: &Start, options: CreateOptions) -> Result<Streams, BackupError> {
         let (newest, mut streams) = self.admitted(start, options.take_over).await?;
+        if options.take_over {
+            self.warn_of_empty_take_over(start, newest.is_none()).await?;
+        }
         if let Some(newest) = &newest {
             self.add_histories(start, newest, &mut streams).await?;
         }

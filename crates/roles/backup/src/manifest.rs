@@ -14,7 +14,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::UNIX_EPOCH;
+
+pub(crate) use anabranch_storage::backup_time as time_of;
 
 /// A backup. It exists once this is stored, and names every object that a restore needs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -280,14 +281,6 @@ pub(crate) fn id_at(time: Timestamp) -> String {
 /// Whether `text` has the form of an id. Other files in the location are never read or deleted.
 pub(crate) fn is_id(text: &str) -> bool {
     text.bytes().map(|byte| if byte.is_ascii_digit() { b'0' } else { byte }).eq(*b"00000000T000000.000Z")
-}
-
-/// The inverse of [`id_at`].
-pub(crate) fn time_of(id: &str) -> Option<Timestamp> {
-    let part = |from: usize, to: usize| id.get(from..to);
-    let text = format!("{}-{}-{}:{}:{}", part(0, 4)?, part(4, 6)?, part(6, 11)?, part(11, 13)?, part(13, id.len())?);
-    let since = humantime::parse_rfc3339(&text).ok()?.duration_since(UNIX_EPOCH).ok()?;
-    Some(Timestamp::EPOCH.plus(since))
 }
 
 /// The id of the backup that uploaded the object `objects/ID/RANDOM`. `None` for any other file.

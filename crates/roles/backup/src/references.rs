@@ -5,13 +5,13 @@ mod check;
 mod copy;
 mod objects;
 
-pub use adopt::adopt_tier;
+pub use adopt::{Adopted, adopt_tier};
 pub(crate) use check::ReferenceImport;
 pub(crate) use objects::TierReader;
 
 use crate::call::Call;
 use crate::error::{BackupError, unreadable};
-use crate::manifest::{Position, Records};
+use crate::manifest::{Position, Records, time_of};
 use crate::outage::available;
 use crate::upload::Upload;
 use anabranch_catalog::{ShardMap, TierSettings};
@@ -70,10 +70,14 @@ impl TierReferences {
     }
 }
 
-/// Turns a replica's reply into that of [`Call::ExportTier`].
-pub(crate) fn exported_row(reply: Option<Bytes>, map: &ShardMap) -> Result<Bytes, NodeError> {
+/// Turns a replica's reply into that of [`Call::ExportTier`]. The owner of borrowed objects keeps them `lent_for` longer.
+pub(crate) fn exported_row(
+    reply: Option<Bytes>,
+    map: &ShardMap,
+    lent_for: Option<Duration>,
+) -> Result<Bytes, NodeError> {
     let (visible_from, row) = reply.as_ref().map(unpack::<Timestamp>).transpose()?.unwrap_or_default();
-    let grace = map.tier().map(TierSettings::grace).unwrap_or_default();
+    let grace = map.tier().map(TierSettings::grace).unwrap_or_default().min(lent_for.unwrap_or(Duration::MAX));
     Ok(pack(&(!row.is_empty()).then_some((visible_from, grace)), &row))
 }
 
@@ -88,7 +92,10 @@ impl Upload<'_> {
         let reply = self.node.query::<Option<(Timestamp, Duration)>>(Call::ExportTier(uid, shard), &[]).await;
         let Some((Some((visible_from, grace)), row)) = available(reply)? else { return Ok(None) };
         let row = TierRow::decode(&row).map_err(unreadable)?.referenced((ClusterId(self.start.cluster.id), uid));
-        Ok(row.map(|row| (Reference { row, kept_until: asked.plus(grace) }, visible_from)))
+        // A period cannot express a deadline that has passed. An owner's deadline follows the restored backup.
+        let restored = self.start.cluster.restored_from.as_deref().and_then(time_of).filter(|_| grace.is_zero());
+        let kept_until = restored.map_or(asked.plus(grace), |time| time.min(asked));
+        Ok(row.map(|row| (Reference { row, kept_until }, visible_from)))
     }
 }
 

@@ -9,6 +9,7 @@ pub use target::{Cancelled, cancel_restore};
 
 use crate::call::Call;
 use crate::error::{BackupError, failed, survivable, unreadable};
+use crate::expiring;
 use crate::gap::Gap;
 use crate::import::{Import, Imports, Skipped};
 use crate::job::{Job, mebibytes};
@@ -78,6 +79,16 @@ pub struct Restored {
     /// In RFC 3339. From then on, another cluster may delete objects that this one reads.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub borrowed_until: Option<String>,
+    /// The streams whose expiring records are older than the longest retention period.
+    #[serde(skip)]
+    too_old_streams: BTreeSet<String>,
+}
+
+impl Restored {
+    /// The advice for a stream of `expired_records`.
+    pub fn expiry_remedy(&self, stream: &str) -> &'static str {
+        expiring::remedy(self.too_old_streams.contains(stream))
+    }
 }
 
 /// Adds the ways past an unreadable segment to its error.
@@ -193,9 +204,12 @@ impl Job<'_> {
         let mut state = self.repository.state(&manifest).await.map_err(use_another)?;
         if !options.streams.is_empty() {
             choice::narrow(&mut manifest, &mut state, &options.streams)?;
+        } else if options.id.is_none() {
+            self.warn_of_empty_backup(&manifest).await?;
         }
         if let Some(name) = &options.new_name {
-            self.rename(&manifest, &mut state, name, options)?;
+            self.warn_of_removed_records(&manifest, &state, options).await?;
+            self.rename(&manifest, &mut state, name)?;
         }
 
         let mut replaced = Vec::new();
@@ -238,6 +252,7 @@ impl Job<'_> {
             gaps,
             copied_from_tier: false,
             borrowed_until: None,
+            too_old_streams: BTreeSet::new(),
         };
         Ok((manifest, state, restored))
     }
@@ -266,7 +281,7 @@ impl Job<'_> {
         }
         let during = During { node, generation: restored.generation };
         let node: &dyn Node = if target.restores_streams { &during } else { node };
-        self.announce_expiry(&manifest, &state, options.retention_min)?;
+        restored.too_old_streams = self.announce_expiry(&manifest, &state, options)?;
         let uids = self.add_streams((node, target), &state, options.retention_min).await?;
         let cluster = target.cluster.id;
         ReferenceImport { job: self, node, tier, cluster, manifest: &manifest, state: &state, uids: &uids, options }

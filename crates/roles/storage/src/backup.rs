@@ -20,6 +20,14 @@ use export::Export;
 /// The size of an exported page, unless it holds a single larger chunk. A restore imports a page as one log entry.
 pub(crate) const PAGE_BYTES: usize = 2 << 20;
 
+/// When the backup with this id began.
+pub fn backup_time(id: &str) -> Option<Timestamp> {
+    let part = |from: usize, to: usize| id.get(from..to);
+    let text = format!("{}-{}-{}:{}:{}", part(0, 4)?, part(4, 6)?, part(6, 11)?, part(11, 13)?, part(13, id.len())?);
+    let since = humantime::parse_rfc3339(&text).ok()?.duration_since(std::time::UNIX_EPOCH).ok()?;
+    Some(Timestamp::EPOCH.plus(since))
+}
+
 /// Serves an encoded [`BackupCall`].
 pub(crate) async fn serve(host: &HostedGroup, message: &Bytes) -> Result<Bytes, NodeError> {
     let (call, payload) = unpack::<BackupCall>(message)?;

@@ -41,6 +41,7 @@ mod tier;
 mod trim;
 mod usage;
 
+pub use backup::backup_time;
 pub use backup::contents::Contents;
 pub use config::{StorageAllowances, StorageOptions};
 pub use error::{HostError, OpenError};

@@ -3,15 +3,25 @@
 use crate::call::Call;
 use crate::error::{BackupError, failed};
 use crate::node::Node;
-use anabranch_cluster::Adoption;
+use anabranch_cluster::{Adoption, unpack};
 use anabranch_runtime::Env;
 use anabranch_types::ClusterId;
 use futures::future::LocalBoxFuture;
+use serde::Serialize;
 use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Returns the ids of the adopted clusters, including those of earlier runs.
+/// A finished adoption.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub struct Adopted {
+    /// Their ids, including those of earlier runs.
+    pub adopted_clusters: Vec<String>,
+    /// Their folders in the tier that no stream reads, and that no cluster deletes.
+    pub abandoned_folders: Vec<String>,
+}
+
+/// Adopts the objects of every cluster from which this one has borrowed.
 ///
 /// # Errors
 /// [`BackupError`], also if a running cluster uses their objects.
@@ -19,12 +29,12 @@ pub fn adopt_tier<'a>(
     node: &'a dyn Node,
     env: &'a Env,
     report: &'a dyn Fn(&str),
-) -> LocalBoxFuture<'a, Result<Vec<String>, BackupError>> {
+) -> LocalBoxFuture<'a, Result<Adopted, BackupError>> {
     Box::pin(async move {
         loop {
-            let states = match node.query::<Vec<(u128, Adoption)>>(Call::AdoptTier, &[]).await {
-                Err(BackupError::UnknownCall(_)) => return Ok(Vec::new()),
-                reply => reply?.0,
+            let (states, folders) = match node.query::<Vec<(u128, Adoption)>>(Call::AdoptTier, &[]).await {
+                Err(BackupError::UnknownCall(_)) => return Ok(Adopted::default()),
+                reply => reply?,
             };
             let first = |wanted| states.iter().find(|(_, state)| *state == wanted).map(|(id, _)| ClusterId(*id));
             if let Some(cluster) = first(Adoption::InUse) {
@@ -34,7 +44,9 @@ pub fn adopt_tier<'a>(
                 ));
             }
             let Some(cluster) = first(Adoption::Pending) else {
-                return Ok(states.iter().map(|(id, _)| ClusterId(*id).to_string()).collect());
+                let adopted_clusters = states.iter().map(|(id, _)| ClusterId(*id).to_string()).collect();
+                let (abandoned_folders, _) = unpack::<Vec<String>>(&folders).unwrap_or_default();
+                return Ok(Adopted { adopted_clusters, abandoned_folders });
             };
             report(&format!("waiting to see whether a running cluster uses the objects of cluster {cluster}"));
             env.sleep(POLL_INTERVAL).await;

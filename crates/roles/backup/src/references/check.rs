@@ -4,6 +4,7 @@ use super::Reference;
 use super::objects::{Access, Remains, TierReader, missing, unusable};
 use crate::call::Call;
 use crate::error::{BackupError, failed, survivable, unreadable};
+use crate::expiring::{is_too_old, remedy};
 use crate::import::Skipped;
 use crate::job::Job;
 use crate::manifest::{Manifest, MissingRange, Records, State, Unread, stream_of};
@@ -257,17 +258,20 @@ impl Job<'_> {
     }
 
     fn warn_of_expiry(&self, stream: &StreamMap, records: &Records, retention_min: Duration) {
-        let horizon = self.env.clock.wall().minus(stream.stream.retention.max(retention_min));
+        let now = self.env.clock.wall();
+        let retention = stream.stream.retention.max(retention_min);
+        let horizon = now.minus(retention);
         let is_expiring = |(shard, reference): (&ShardId, &Reference)| {
             let visible_from = records.shards.get(shard).map_or(horizon, |known| known.visible_from);
             reference.row.earliest_arrival(stream.stream.kept_from(*shard)).max(visible_from) < horizon
         };
         if records.tier.iter().any(is_expiring) {
+            let newest = records.tier.values().map(|reference| reference.last().arrival).max().unwrap_or(now);
             self.warn(format!(
-                "the records of {} in the tier that arrived before {} expire now: to keep them, delete the stream and \
-                 restore it with --stream and --min-retention",
+                "the records of {} in the tier that arrived before {} expire now: {}",
                 stream.stream.name,
-                horizon.to_rfc3339()
+                horizon.to_rfc3339(),
+                remedy(is_too_old(newest, retention, now))
             ));
         }
     }

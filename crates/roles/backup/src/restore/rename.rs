@@ -2,6 +2,7 @@
 
 use super::RestoreOptions;
 use super::target::Target;
+use crate::bounds::Bounds;
 use crate::error::{BackupError, failed};
 use crate::job::Job;
 use crate::manifest::{Manifest, State, stream_of};
@@ -37,14 +38,48 @@ impl Job<'_> {
         Some(stream_of(uid, state.streams.get(&uid)?).ok()?.stream.name.to_string())
     }
 
-    /// Turns the only stream of `state` into its copy, so that no call to the cluster names the original.
-    pub(super) fn rename(
+    /// Warns if the only stream of `state` was trimmed, or its retention period was shortened.
+    pub(super) async fn warn_of_removed_records(
         &self,
         manifest: &Manifest,
-        state: &mut State,
-        name: &StreamName,
+        state: &State,
         options: &RestoreOptions,
     ) -> Result<(), BackupError> {
+        if options.id.is_some() {
+            return Ok(());
+        }
+        let (uid, image) = state.streams.first_key_value().expect("one stream is chosen");
+        let source = stream_of(*uid, image)?;
+        let name = &source.stream.name;
+        let bounds = Bounds::of(&source.stream);
+
+        let ids = self.repository.ids().await?;
+        for id in ids.iter().rev().filter(|id| **id < manifest.id) {
+            self.progress(|| format!("looking for more records of {name} in backup {id}"));
+            // The search has only a warning as its result, so it must not fail the restore.
+            let Ok(earlier) = self.repository.manifest(id).await else { continue };
+            let Ok(earlier) = self.repository.state(&earlier).await else { continue };
+            let earlier = earlier.streams.get(uid).and_then(|image| stream_of(*uid, image).ok());
+            let Some(earlier) = earlier.filter(|earlier| earlier.stream.created == source.stream.created) else {
+                break;
+            };
+            let earlier = Bounds::of(&earlier.stream);
+            if bounds.keeps_less_than(&earlier) {
+                let change = if bounds.retention < earlier.retention { "shortened retention" } else { "trim" };
+                let remedy = format!("the last backup before it is --id {id}");
+                self.warn(format!("backup {} is from after a {change} of {name}: {remedy}", manifest.id));
+                return Ok(());
+            }
+        }
+        if !bounds.cuts.is_empty() {
+            let remedy = "to get the trimmed records, choose an earlier backup with --id";
+            self.warn(format!("backup {} is from after a trim of {name}: {remedy}", manifest.id));
+        }
+        Ok(())
+    }
+
+    /// Turns the only stream of `state` into its copy, so that no call to the cluster names the original.
+    pub(super) fn rename(&self, manifest: &Manifest, state: &mut State, name: &StreamName) -> Result<(), BackupError> {
         let (uid, image) = state.streams.iter_mut().next().expect("one stream is chosen");
         let source = stream_of(*uid, image)?;
         *image = Image::of_copy(&source, name.clone(), request_of(manifest, *uid)).encode();
@@ -55,10 +90,6 @@ impl Job<'_> {
             "{name} gets no resource policy, registered consumer, queue or channel of {original}. Rules that name \
              {original} do not apply to it, including those that deny access"
         ));
-        if options.id.is_none() && !source.stream.cuts.is_empty() {
-            let remedy = "to get the trimmed records, choose an earlier backup with --id";
-            self.warn(format!("backup {} is from after a trim of {original}: {remedy}", manifest.id));
-        }
         Ok(())
     }
 }

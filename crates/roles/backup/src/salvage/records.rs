@@ -129,7 +129,7 @@ impl Node for Reader<'_> {
                     let newest = self.replicas(uid, shard).next();
                     let reply =
                         newest.and_then(|(replica, _)| replica.contents.export_tier(ShardKey { stream: uid, shard }));
-                    exported_row(reply, &self.survivors.catalog).map_err(unreadable)
+                    exported_row(reply, &self.survivors.catalog, None).map_err(unreadable)
                 }
                 (call, _) => unreachable!("an upload of records does not call {call:?}"),
             }

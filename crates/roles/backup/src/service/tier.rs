@@ -3,8 +3,9 @@
 use super::export::group_of;
 use super::{BackupService, CallFailed, rejected};
 use crate::references::exported_row;
-use anabranch_cluster::{Adoption, BackupCall, NodeError, ShardKey, pack};
-use anabranch_types::{Counter, ShardId, StreamUid};
+use anabranch_cluster::{Adoption, BackupCall, NodeError, ShardKey, TierRead, TierSpan, pack, unpack};
+use anabranch_shard::TierRow;
+use anabranch_types::{Counter, GroupId, ShardId, StreamUid, Timestamp};
 use bytes::Bytes;
 use std::time::Duration;
 
@@ -16,17 +17,41 @@ const STORE_TIME: Duration = Duration::from_secs(18);
 impl BackupService {
     pub(super) async fn export_tier(&self, uid: StreamUid, shard: ShardId) -> Result<Bytes, CallFailed> {
         let mut reply = None;
+        let mut lent_for = None;
         if let Some(group) = self.find(move |map| group_of(map, uid, shard)).await? {
-            let export = |group| self.call_group(group, BackupCall::ExportTier(uid, shard), &[]);
+            let export = |group| async move {
+                let exported = self.call_group(group, BackupCall::ExportTier(uid, shard), &[]).await?;
+                let lent_for = self.lent_for(group, shard, &exported).await?;
+                Ok((exported, lent_for))
+            };
             let key = ShardKey { stream: uid, shard };
             let exported = self.view.follow_shard(&self.env, key, group, self.deadline(), export).await;
             // The group may have forgotten an expired shard that this node's view still has.
             let is_absent = matches!(exported, Err(NodeError::NoSuchShard { .. }));
             if !is_absent || group_of(&*self.newest_map().await?, uid, shard).is_some() {
-                reply = Some(exported?);
+                let exported = exported?;
+                reply = Some(exported.0);
+                lent_for = exported.1;
             }
         }
-        Ok(exported_row(reply, &self.view.load().map)?)
+        Ok(exported_row(reply, &self.view.load().map, lent_for)?)
+    }
+
+    /// How much longer the owner keeps the borrowed objects of an `exported` row, if it has any.
+    async fn lent_for(&self, group: GroupId, shard: ShardId, exported: &Bytes) -> Result<Option<Duration>, NodeError> {
+        let (_, row) = unpack::<Timestamp>(exported)?;
+        if !TierRow::decode(&row).is_ok_and(|row| row.runs().any(|(run, _)| run.source.is_some())) {
+            return Ok(None);
+        }
+
+        let call = BackupCall::ReadTier(shard, TierRead::Headers { first: 0, count: 0 });
+        let reply = match self.call_group(group, call, &row).await {
+            // The leader has no tier, or is older than 0.4.0.
+            Err(NodeError::Corrupt { .. }) => return Ok(None),
+            reply => reply?,
+        };
+        let until = unpack::<Timestamp>(&unpack::<Vec<TierSpan>>(&reply)?.1).ok();
+        Ok(until.map(|(until, _)| Duration::from_millis(until.millis_since(self.env.clock.wall()))))
     }
 
     pub(super) async fn check_tier(&self, shard: ShardId, row: &[u8]) -> Result<Bytes, CallFailed> {

@@ -2,15 +2,19 @@
 //!
 //! An operator makes it write a *claim* there. Every running cluster that uses the folder rejects that claim. If it stays, the
 //! claimant becomes the *heir*. The owner may only have been unable to reach the store, so it has its grace period to reject
-//! that note too.
+//! that note too. The heir keeps a *receipt* in its own folder, which shows it later that its adoption has ended.
 
+use super::extension::REQUESTS_AT_ONCE;
 use super::status::Activity;
-use super::{Tier, TierObjects};
+use super::{FETCH_WAIT, Tier, TierObjects};
+use crate::backup_time;
 use crate::hosting::Hosting;
 use anabranch_catalog::{ShardMap, TierSettings};
 use anabranch_cluster::Adoption;
 use anabranch_s3::StoreError;
-use anabranch_types::{ClusterId, Monotonic, Timestamp};
+use anabranch_shard::{TierRow, tier_folder};
+use anabranch_types::{ClusterId, Monotonic, StreamUid, Timestamp};
+use futures::future::try_join_all;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -54,6 +58,16 @@ fn grace_key(folder: ClusterId) -> String {
     format!("{folder}/grace")
 }
 
+/// The grace period that the owner of `folder` has published.
+async fn read_grace(objects: &TierObjects, folder: ClusterId) -> Result<Duration, StoreError> {
+    let seconds = read_text(objects, &grace_key(folder)).await?.and_then(|text| text.parse::<u32>().ok());
+    Ok(Duration::from_secs(seconds.unwrap_or_default().into()))
+}
+
+fn receipt_key(objects: &TierObjects, adopted: ClusterId) -> String {
+    format!("{}/adopted-{adopted}", objects.cluster)
+}
+
 impl Note {
     fn key(self, folder: ClusterId) -> String {
         format!("{folder}/{}", if matches!(self, Note::Claim) { "claim" } else { "heir" })
@@ -78,10 +92,17 @@ pub(super) struct Adoptions {
     adopted: Mutex<BTreeMap<ClusterId, Timestamp>>,
     /// The time of each claim that this node has written.
     claims: Mutex<BTreeMap<ClusterId, Monotonic>>,
+    /// The grace periods of the clusters whose objects this one has borrowed.
+    graces: Mutex<BTreeMap<ClusterId, Duration>>,
 }
 
 fn lenders(map: &ShardMap) -> BTreeSet<ClusterId> {
     map.borrowed_folders().filter_map(|folder| folder.cluster).collect()
+}
+
+/// The clusters that a restore has named as the owners of objects with visible records.
+fn visible_sources(row: &TierRow) -> BTreeSet<ClusterId> {
+    row.runs().filter(|(_, numbers)| numbers.end > row.first).filter_map(|(run, _)| Some(run.source?.0)).collect()
 }
 
 /// The other clusters whose objects this one reads or would delete.
@@ -97,6 +118,13 @@ pub(super) async fn run(hosting: &Hosting, tier: &Tier) {
         let checked = check(&tier.objects, &view.map).await;
         let mut failure = checked.as_ref().err().cloned();
         *tier.adoptions.adopted.lock() = checked.unwrap_or_default();
+        if failure.is_none() {
+            match tier.ended_adoption(&view.map).await {
+                Ok(ended) => tier.status.set(Activity::EndedAdoption, ended),
+                Err(cause) => failure = Some(cause),
+            }
+        }
+
         let grace = view.map.tier().map(TierSettings::grace);
         if let Some(grace) = grace.filter(|grace| published != Some(*grace) && tier.status.may_write()) {
             match tier.objects.put(&grace_key(tier.objects.cluster), grace.as_secs().to_string().into()).await {
@@ -140,12 +168,89 @@ impl Tier {
         self.owned_from(cluster).is_some_and(|time| time <= now)
     }
 
+    fn unadopted(&self, mut clusters: BTreeSet<ClusterId>) -> BTreeSet<ClusterId> {
+        clusters.retain(|cluster| self.owned_from(*cluster).is_none());
+        clusters
+    }
+
+    /// The time from which `owner` may delete the objects that the restored backup refers to. `None` if that is unknown.
+    async fn lent_until(&self, map: &ShardMap, owner: ClusterId) -> Option<Timestamp> {
+        // A later restore of chosen streams replaces the id of that backup.
+        let began = backup_time(&map.restore().filter(|restore| restore.streams.is_empty())?.backup)?;
+        let known = self.adoptions.graces.lock().get(&owner).copied();
+        let grace = match known {
+            Some(grace) => grace,
+            None => tokio::time::timeout(FETCH_WAIT, read_grace(&self.objects, owner)).await.ok()?.ok()?,
+        };
+        Some(began.plus(grace))
+    }
+
+    /// The time from which another cluster may delete objects of `row`, or the epoch if that is unknown. `None` if this
+    /// cluster owns them all.
+    pub(super) async fn borrowed_until(&self, map: &ShardMap, row: &TierRow) -> Option<Timestamp> {
+        let mut times = Vec::new();
+        for owner in self.unadopted(visible_sources(row)) {
+            times.push(self.lent_until(map, owner).await.unwrap_or(Timestamp::EPOCH));
+        }
+        times.into_iter().min()
+    }
+
+    /// Describes an adoption that has ended although streams still read its objects. Also refreshes the owners' periods.
+    async fn ended_adoption(&self, map: &ShardMap) -> Result<Option<String>, StoreError> {
+        let mut ended = None;
+        for owner in self.unadopted(lenders(map)) {
+            // The receipt is read first, because it is written last.
+            let has_receipt = read_text(&self.objects, &receipt_key(&self.objects, owner)).await?.is_some();
+            if has_receipt && !matches!(Note::Heir.writer(&self.objects, owner).await?, Writer::Own(_)) {
+                // An operator may have deleted the folder after its last record.
+                ended = ended.or(read_text(&self.objects, &Note::Heir.key(owner)).await?.map(|_| owner));
+            }
+            let grace = read_grace(&self.objects, owner).await?;
+            self.adoptions.graces.lock().insert(owner, grace);
+        }
+
+        let Some(owner) = ended else { return Ok(None) };
+        let until = self.lent_until(map, owner).await;
+        let when = until.map_or("at any time".to_owned(), |time| format!("from {} on", time.to_rfc3339()));
+        Ok(Some(format!(
+            "the adoption of the objects of cluster {owner} has ended, so that cluster has returned with write access. It \
+             may delete objects that this one reads {when}. Stop it, revoke its write access, and run `anabranch backup \
+             adopt-tier` again"
+        )))
+    }
+
+    /// The folders of an adopted `cluster` that no stream reads and no sweep deletes.
+    pub(super) async fn abandoned_folders(
+        &self,
+        map: &ShardMap,
+        cluster: ClusterId,
+    ) -> Result<Vec<String>, StoreError> {
+        let garbage = map.tier_garbage().keys().filter(|folder| folder.shard.is_none());
+        let known = garbage.chain(map.borrowed_folders()).filter(|folder| folder.cluster == Some(cluster));
+        let known: BTreeSet<StreamUid> = known.map(|folder| folder.stream).collect();
+        let names = self.objects.folders(&cluster.to_string()).await?;
+        let streams: BTreeSet<StreamUid> = names.iter().filter_map(|name| name.parse().ok().map(StreamUid)).collect();
+        let folders = Vec::from_iter(streams.difference(&known).map(|stream| tier_folder(cluster, *stream, None)));
+
+        let mut abandoned = Vec::new();
+        for some in folders.chunks(REQUESTS_AT_ONCE) {
+            let keys = try_join_all(Vec::from_iter(some.iter().map(|folder| self.objects.list(folder)))).await?;
+            // Some stores keep empty folders.
+            abandoned.extend(some.iter().zip(keys).filter(|(_, keys)| !keys.is_empty()).map(|(name, _)| name.clone()));
+        }
+        Ok(abandoned)
+    }
+
     /// Takes the next step of each adoption. The caller repeats it while one is pending.
     pub(super) async fn adopt(&self, map: &ShardMap) -> Result<Vec<(u128, Adoption)>, String> {
         let grace = map.tier().map_or(self.options.grace, TierSettings::grace);
         let mut states = Vec::new();
         for cluster in candidates(map) {
-            states.push((cluster.0, self.adopt_one(cluster, grace).await?));
+            let state = self.adopt_one(cluster, grace).await?;
+            if state == Adoption::Done {
+                self.objects.put(&receipt_key(&self.objects, cluster), "adopted".into()).await?;
+            }
+            states.push((cluster.0, state));
         }
         Ok(states)
     }
@@ -171,8 +276,7 @@ impl Tier {
             return Ok(outcome);
         }
 
-        let seconds = read_text(objects, &grace_key(cluster)).await?.and_then(|text| text.parse::<u32>().ok());
-        let grace = Duration::from_secs(seconds.unwrap_or_default().into()).max(own_grace);
+        let grace = read_grace(objects, cluster).await?.max(own_grace);
         Note::Heir.write(objects, cluster, self.env.now().plus(grace)).await?;
         objects.delete(&Note::Claim.key(cluster)).await?;
         tracing::info!(%cluster, ?grace, "adopted the objects of another cluster");

@@ -5,9 +5,9 @@ use super::lookup::unreachable_error;
 use super::verify::confirmed_tier;
 use crate::backup::PAGE_BYTES;
 use crate::error::corrupt;
-use anabranch_cluster::{NodeError, ShardKey, TierRead, pack, unpack};
+use anabranch_cluster::{Adoption, NodeError, ShardKey, TierRead, TierSpan, pack, unpack};
 use anabranch_shard::{GroupState, HEADER_BYTES_MAX, ImportRow, TierRow, TierStep};
-use anabranch_types::{Counter, RecordMark, ShardId, Timestamp};
+use anabranch_types::{ClusterId, Counter, RecordMark, ShardId, Timestamp};
 use bytes::Bytes;
 
 fn decode(row: &[u8]) -> Result<TierRow, NodeError> {
@@ -31,11 +31,23 @@ pub(crate) async fn read(
     read: TierRead,
     row: &[u8],
 ) -> Result<Bytes, NodeError> {
+    if matches!(read, TierRead::Headers { count: 0, .. }) {
+        return loan(replica, &decode(row)?).await;
+    }
     let tier = confirmed_tier(replica).await?;
     let headers_bytes = TierRead::HEADERS_AT_ONCE * HEADER_BYTES_MAX as usize;
     let _charge =
         tier.memory.charge(if matches!(read, TierRead::Pages { .. }) { PAGE_BYTES } else { headers_bytes })?;
     tier.objects.read_referenced(shard, &decode(row)?, read).await.map_err(|cause| unreachable_error(&cause))
+}
+
+/// The reply to a read of no headers. If `row` has borrowed objects, its payload is the time from which their owner may
+/// delete them. Versions before 0.5.0 send no payload. It needs no working store.
+async fn loan(replica: TierReplica<'_>, row: &TierRow) -> Result<Bytes, NodeError> {
+    let map = replica.view().map(|view| view.load().map.clone()).unwrap_or_default();
+    let tier = replica.tier().ok_or_else(|| corrupt("the node has no tier"))?;
+    let until = tier.borrowed_until(&map, row).await.map(|time| pack(&time, &[]));
+    Ok(pack(&Vec::<TierSpan>::new(), &until.unwrap_or_default()))
 }
 
 pub(crate) async fn import(replica: TierReplica<'_>, key: ShardKey, payload: &Bytes) -> Result<Bytes, NodeError> {
@@ -55,8 +67,18 @@ pub(crate) async fn import(replica: TierReplica<'_>, key: ShardKey, payload: &By
     Err(NodeError::Corrupt { reason })
 }
 
+/// Once all adoptions are done, the payload of the reply lists the abandoned folders. Versions before 0.5.0 send none.
 pub(crate) async fn adopt(replica: TierReplica<'_>) -> Result<Bytes, NodeError> {
     let tier = confirmed_tier(replica).await?;
     let map = replica.view().map(|view| view.load().map.clone()).unwrap_or_default();
-    Ok(pack(&tier.adopt(&map).await.map_err(|cause| unreachable_error(&cause))?, &[]))
+    let states = tier.adopt(&map).await.map_err(|cause| unreachable_error(&cause))?;
+
+    let mut abandoned = Vec::new();
+    if states.iter().all(|(_, state)| *state == Adoption::Done) {
+        for (cluster, _) in &states {
+            let folders = tier.abandoned_folders(&map, ClusterId(*cluster)).await;
+            abandoned.extend(folders.map_err(|error| unreachable_error(&error.to_string()))?);
+        }
+    }
+    Ok(pack(&states, &pack(&abandoned, &[])))
 }

@@ -31,6 +31,7 @@ pub(super) enum Activity {
     Survey,
     Sweep,
     Adoption,
+    EndedAdoption,
 }
 
 struct Failure {

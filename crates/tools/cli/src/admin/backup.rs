@@ -313,8 +313,11 @@ async fn cancel_restore(client: &ClientArgs) -> anyhow::Result<()> {
 }
 
 async fn adopt_tier(client: &ClientArgs) -> anyhow::Result<()> {
-    let clusters = anabranch_backup::adopt_tier(&RetryingNode::new(client.client()?), &Env::system(), &note).await?;
-    client.print(&serde_json::json!({ "adopted_clusters": clusters }), &text::adopted(&clusters))
+    let adopted = anabranch_backup::adopt_tier(&RetryingNode::new(client.client()?), &Env::system(), &note).await?;
+    if !adopted.abandoned_folders.is_empty() {
+        note(&format!("WARNING: {}", text::abandoned(&adopted.abandoned_folders)));
+    }
+    client.print(&adopted, &text::adopted(&adopted.adopted_clusters))
 }
 
 /// An unreadable manifest gets a warning, so that the other backups are still listed.

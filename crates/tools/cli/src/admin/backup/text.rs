@@ -132,11 +132,19 @@ pub(super) fn adopted(clusters: &[String]) -> String {
     lines.collect::<String>() + "none is deleted before the grace periods of both clusters have passed"
 }
 
+pub(super) fn abandoned(folders: &[String]) -> String {
+    format!(
+        "no cluster will delete these folders of the tier. Their streams were deleted or emptied before the restored \
+         backup, or tiered after it. Delete them once you need neither their records nor an older backup:\n  {}",
+        folders.join("\n  ")
+    )
+}
+
 pub(super) fn warnings(restored: &Restored) -> Vec<String> {
     let mut warnings = Vec::new();
     for (stream, count) in &restored.expired_records {
         let count = if restored.expired_streams.contains(stream) { format!("all {count}") } else { count.to_string() };
-        let remedy = "to keep them, delete the stream and restore it with --stream and --min-retention";
+        let remedy = restored.expiry_remedy(stream);
         warnings
             .push(format!("{count} records of {stream} are older than its retention period and expire now: {remedy}"));
     }
