@@ -10,7 +10,8 @@ use crate::run::{pass, until};
 use anabranch_api::{CreateStream, DeleteStream, ErrorCode, Kinesis, StreamSelector};
 use anabranch_catalog::{Shard, StreamStatus};
 use anabranch_cluster::NewRetention;
-use anabranch_types::{AccountId, SequenceNumber, StreamName};
+use anabranch_runtime::GAP_TOLERATED;
+use anabranch_types::{AccountId, SequenceNumber, StreamName, Timestamp};
 use anyhow::{Context, ensure};
 use rand::Rng;
 use rand::rngs::StdRng;
@@ -135,9 +136,18 @@ impl<'a> BriefStream<'a> {
         Ok(served.len())
     }
 
-    /// The clocks must agree, and no record may have a future date by them.
+    /// After a short step back, a group dates new records no earlier than the requests that it has forgotten.
+    fn dated_ahead(&self, cluster: &Cluster) -> anyhow::Result<Duration> {
+        let now = cluster.staying().map(|node| node.wall_after(cluster.elapsed())).min().context("no node stays")?;
+        let newest_s = self.put_at.keys().map(|number| number.arrival_s).max().unwrap_or_default();
+        let ahead = Duration::from_millis(Timestamp::from_millis(newest_s * 1_000).millis_since(now));
+        ensure!(ahead <= GAP_TOLERATED, "a record of {} is dated {ahead:?} ahead", self.name);
+        Ok(ahead)
+    }
+
+    /// The clocks must agree.
     fn expire_and_delete(self, cluster: &mut Cluster) -> anyhow::Result<()> {
-        let deadline = cluster.elapsed() + RETENTION + ONE_TICK * 4;
+        let deadline = cluster.elapsed() + self.dated_ahead(cluster)? + RETENTION + ONE_TICK * 4;
         loop {
             let is_late = cluster.elapsed() > deadline;
             match self.count_served(cluster)? {

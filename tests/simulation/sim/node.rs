@@ -153,8 +153,12 @@ impl SimulatedNode {
 
     /// The time on this node's wall clock.
     fn wall(&self) -> Timestamp {
-        let ahead = self.plan.wall_ahead[self.number - 1];
-        let steady = START.plus(turmoil::sim_elapsed().unwrap_or_default() + ahead);
+        self.wall_after(turmoil::sim_elapsed().unwrap_or_default())
+    }
+
+    /// The same once the simulation has run for `elapsed`.
+    pub fn wall_after(&self, elapsed: Duration) -> Timestamp {
+        let steady = START.plus(elapsed + self.plan.wall_ahead[self.number - 1]);
         Timestamp::from_millis(steady.as_millis().saturating_add_signed(self.faults.lock().wall_ms))
     }
 
