@@ -27,6 +27,7 @@ use crate::machine::adapter::MachineAdapter;
 use crate::network::Network;
 use crate::network::commit_delay::AwaitedCommits;
 use crate::raft_types::{Command, CommittedLeader, Member, RaftTypes};
+use crate::replica::repeats::Repeats;
 use crate::slow_disk::{AppendSyncs, VoteSyncs};
 use crate::snapshot::{Incoming, Outgoing, clear};
 use crate::trace::{Spans, TracingResponder};
@@ -62,6 +63,7 @@ pub struct Group {
     forked: Option<LogId>,
     in_flight: InFlight,
     read_heartbeats: Arc<ReadHeartbeats>,
+    repeats: Arc<Repeats>,
     pending_purge: PendingPurge,
     awaited_commits: AwaitedCommits,
     /// `None` unless the log is kept for lagging voters.
@@ -158,6 +160,7 @@ impl Group {
             id,
             replica,
             raft,
+            repeats: Arc::new(Repeats::new(log.clone(), options.heartbeat)),
             log,
             forked,
             in_flight: options.in_flight.clone(),
@@ -427,6 +430,10 @@ impl Group {
 
     pub(crate) fn retention(&self) -> Option<&Retention> {
         self.retention.as_deref()
+    }
+
+    pub(crate) fn repeats(&self) -> &Repeats {
+        &self.repeats
     }
 
     pub(crate) fn vote_syncs(&self) -> &VoteSyncs {

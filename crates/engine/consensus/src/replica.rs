@@ -1,11 +1,14 @@
 //! Handles the messages that a replica receives from its peers.
 
 mod append_stream;
+pub(crate) mod repeats;
 
 use crate::group::Group;
 use crate::message::positions::{decode_positions_request, positions_response};
 use crate::message::response::{append_response, transfer_response, vote_response};
 use crate::message::{Envelope, MessageError, decode_append_request, decode_transfer_request, decode_vote_request};
+use crate::raft_types::RaftTypes;
+use crate::replica::repeats::BareHeartbeat;
 use crate::snapshot::{
     decode_fetch, decode_offer, decode_page_fetch, fetch_response, is_page_fetch, offer_response, page_response,
 };
@@ -15,6 +18,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use std::fmt::Display;
 use std::sync::Arc;
 
@@ -111,7 +115,7 @@ impl Group {
                 let (envelope, request) = decode_append_request(body, kind.code())?;
                 self.check_envelope(envelope)?;
                 // openraft gets the heartbeat in any case, so that a stalled replica starts no election.
-                let response = self.raft().append_entries(request).await.map_err(stopped)?;
+                let response = self.handle_heartbeat(request).await?;
                 if self.append_syncs().is_stalled() {
                     return Err(ReplicaError::DiskStalled);
                 }
@@ -138,6 +142,22 @@ impl Group {
                 Ok(positions_response())
             }
         }
+    }
+
+    async fn handle_heartbeat(
+        &self,
+        request: AppendEntriesRequest<RaftTypes>,
+    ) -> Result<AppendResult<RaftTypes>, ReplicaError> {
+        let bare = BareHeartbeat::of(&request);
+        if bare.is_some_and(|bare| self.repeats().confirms(bare)) {
+            return Ok(Ok(None));
+        }
+
+        let response = self.raft().append_entries(request).await.map_err(stopped)?;
+        if let Some(bare) = bare.filter(|_| response.is_ok()) {
+            self.repeats().note_accepted(bare);
+        }
+        Ok(response)
     }
 
     async fn fetch_piece(&self, request: Bytes) -> Result<Bytes, ReplicaError> {

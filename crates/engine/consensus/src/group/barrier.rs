@@ -49,7 +49,7 @@ impl Group {
         let read = self.read_heartbeats.confirmations.begin_read();
         // Within its lease, openraft returns the index at once. The lease proves nothing: only the confirmations do.
         // Without a lease, the read waits for the pacer, whose pauses a heartbeat must not interrupt.
-        let linearizer = match self.raft.get_read_linearizer(LinearizerOption::new(None, false)).await {
+        let linearizer = match self.raft.get_local_read_linearizer(LinearizerOption::new(None, false)).await {
             Ok(linearizer) => linearizer,
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
                 return Err(BarrierError::NotLeader { leader: forward.leader_id.map(ReplicaId) });

@@ -110,6 +110,8 @@ impl GroupOptions {
             max_payload_entries: self.payload_entries_max,
             max_in_snapshot_log_to_keep: self.entries_kept_by_raft(),
             purge_batch_size: 1,
+            // A barrier then gets its read index without waking openraft's task. It still needs its confirmations.
+            enable_local_lease_read: Some(true),
             ..Default::default()
         };
         config.validate().map(Arc::new).map_err(|error| StartError::Options(error.to_string()))
