@@ -166,6 +166,23 @@ def a_backup_of_borrowed_objects_has_no_later_deadline_than_their_owner(start, b
     assert owners - timedelta(minutes=1) < borrowers <= owners
 
 
+@pytest.mark.parametrize("has_backup", [True, False], ids=["after-its-backup", "first"])
+def a_salvage_of_borrowed_objects_has_no_later_deadline_than_their_owner(start, backups, has_backup):
+    source = start("--stream=orders:1", grace="1h").api
+    put_object(source, "orders")
+    owners = datetime.fromisoformat(_back_up(source, backups)["tier"]["kept_until"])
+    borrower = start(grace="2d")
+    run = Commands(borrower.api)
+    run.output("backup", "restore", backups)
+    if has_backup:
+        _back_up(borrower.api, backups)
+    borrower.stop()
+
+    salvaged = run.json("backup", "salvage", backups, "--data-dir", borrower.data_dir, "--refer-to-tier")
+    earliest = owners - timedelta(minutes=1 if has_backup else 61)
+    assert earliest < datetime.fromisoformat(salvaged["tier"]["kept_until"]) <= owners
+
+
 def an_adoption_names_the_folders_that_no_cluster_will_delete(start, tier, backups):
     lost = start("--stream=orders:1", "--stream=secret:1", grace="1h")
     put_object(lost.api, "secret")

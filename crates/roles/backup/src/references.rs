@@ -91,11 +91,20 @@ impl Upload<'_> {
         let asked = self.job.env.clock.wall();
         let reply = self.node.query::<Option<(Timestamp, Duration)>>(Call::ExportTier(uid, shard), &[]).await;
         let Some((Some((visible_from, grace)), row)) = available(reply)? else { return Ok(None) };
-        let row = TierRow::decode(&row).map_err(unreadable)?.referenced((ClusterId(self.start.cluster.id), uid));
+        let own = ClusterId(self.start.cluster.id);
+        let Some(row) = TierRow::decode(&row).map_err(unreadable)?.referenced((own, uid)) else { return Ok(None) };
+
         // A period cannot express a deadline that has passed. An owner's deadline follows the restored backup.
-        let restored = self.start.cluster.restored_from.as_deref().and_then(time_of).filter(|_| grace.is_zero());
-        let kept_until = restored.map_or(asked.plus(grace), |time| time.min(asked));
-        Ok(row.map(|row| (Reference { row, kept_until }, visible_from)))
+        let restored = self.start.cluster.restored_from.as_deref().and_then(time_of);
+        let mut kept_until = restored.filter(|_| grace.is_zero()).map_or(asked.plus(grace), |time| time.min(asked));
+
+        // A stopped node cannot report an adoption, so other clusters' objects keep the deadline of the last backup.
+        let visible = || row.runs().filter(|(_, numbers)| numbers.end > row.first);
+        if self.is_salvage && visible().any(|(run, _)| run.source.is_some_and(|(cluster, _)| cluster != own)) {
+            let last = self.streams.get(&uid).and_then(|records| records.tier.get(&shard));
+            kept_until = kept_until.min(last.map(|last| last.kept_until).or(restored).unwrap_or(asked));
+        }
+        Ok(Some((Reference { row, kept_until }, visible_from)))
     }
 }
 

@@ -104,6 +104,7 @@ impl Job<'_> {
             start.corrupt = self.locate_corruption(&records).await?;
             let mut upload = Upload::new(self, &reader, &start, records);
             upload.refers_to_tier = survivors.refers_to_tier;
+            upload.is_salvage = true;
             upload.salvage(lock, &reader, (base, inherited), problems).await
         }))
     }

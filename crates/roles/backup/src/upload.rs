@@ -41,6 +41,7 @@ pub(crate) struct Upload<'a> {
     pub streams: Streams,
     /// Whether it leaves out the records that the tier has.
     pub refers_to_tier: bool,
+    pub is_salvage: bool,
     pub queues: QueueProgress,
     /// The keys that `queues` lacks because their groups have no majority.
     pub unread_queues: Vec<(u128, ShardId)>,
@@ -99,6 +100,7 @@ impl<'a> Upload<'a> {
             start,
             streams,
             refers_to_tier,
+            is_salvage: false,
             queues,
             unread_queues,
             merges,

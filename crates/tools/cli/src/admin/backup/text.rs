@@ -33,7 +33,7 @@ fn problems(problems: &[String]) -> String {
 fn references(backup: &Summary) -> String {
     let line = |TierReferences { bytes, kept_until }: &TierReferences| {
         format!(
-            "refers to {bytes} bytes in the tier; after {kept_until}, the tier can delete those that the cluster no longer has\n"
+            "refers to {bytes} bytes in the tier, which the counts omit; after {kept_until}, the tier can delete those that the cluster no longer has\n"
         )
     };
     backup.tier.iter().map(line).collect()
