@@ -52,10 +52,15 @@ def _fill(api):
     return acknowledged
 
 
-def _is_flushed(api):
-    """Whether all is flushed. A node by itself keeps no log then: what it has can only travel as snapshots."""
-    groups = json.loads(clusters.page(api, "/status") or "{}").get("groups", [])
-    return bool(groups) and all(group["flushed"] == group["applied"] for group in groups)
+def _wait_for_flushes(api):
+    """A single node then drops its present entries, so their records can only travel as snapshots."""
+
+    def indexes(kind):
+        return {group["id"]: group[kind] or 0 for group in json.loads(clusters.page(api, "/status"))["groups"]}
+
+    applied = indexes("applied")
+    assert applied
+    clusters.wait_until(lambda: all(indexes("flushed")[group] >= index for group, index in applied.items()), "flushes")
 
 
 def _check_bulk(api, acknowledged):
@@ -102,7 +107,7 @@ def a_used_node_grows_loses_its_disk_and_shrinks_under_load(start_node, make_clu
     print(f"\n{MIB} MiB", flush=True)
     single = start_node("--no-limits", "--stream", f"{BULK}:{SHARDS}", "--stream", f"{USED}:{SHARDS}")
     bulk = _fill(single.api)
-    clusters.wait_until(lambda: _is_flushed(single.api), "flushes")
+    _wait_for_flushes(single.api)
     single.stop()
     cluster = make_cluster()
     cluster.splits_groups = True
