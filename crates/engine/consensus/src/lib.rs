@@ -27,6 +27,7 @@ mod transport;
 
 pub use error::{BarrierError, LogFull, MachineError, MembersError, ProposeError, StartError, TransferError};
 pub use group::config::GroupOptions;
+pub use group::confirmations::Confirmation;
 pub use group::fork::Fork;
 pub use group::status::{GroupStatus, Progress, Role};
 pub use group::{Group, Proposed, check_log};

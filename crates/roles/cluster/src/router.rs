@@ -55,7 +55,11 @@ impl Router {
     /// # Errors
     /// Those of [`StorageNode::read`].
     pub async fn read(&self, leader: Arc<dyn StorageNode>, request: ReadRequest) -> Result<ReadReply, NodeError> {
-        match leader.remote_node().and_then(|leader| self.follower(leader, &request)) {
+        let remote = leader.remote_node();
+        let confirmation = remote.and(self.nodes.local()).and_then(|local| local.confirmation(request.group));
+        let request = ReadRequest { confirmation, ..request };
+
+        match remote.and_then(|leader| self.follower(leader, &request)) {
             // Boxed, so that the reads without a follower stay small.
             Some(follower) => Box::pin(self.follower_reads.read(leader, follower, request)).await,
             None => leader.read(request).await,

@@ -209,6 +209,7 @@ impl ChannelHandle {
             // No consumer has this budget, and a repeated read is never throttled.
             subscription: Some(read_budget(0, 0)),
             attempt: Attempt::Retry,
+            confirmation: None,
         }
     }
 

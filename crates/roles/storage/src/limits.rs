@@ -34,7 +34,7 @@ impl HostedGroup {
         }
 
         // A new leader may not have applied its predecessor's puts and new shards yet.
-        self.leader_barrier().await?;
+        self.leader_barrier(None).await?;
         let guard = self.budgets().rebuild_lock().await;
         let term = self.group().term();
         let now = self.env().now();

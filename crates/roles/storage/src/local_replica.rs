@@ -12,7 +12,7 @@ use crate::split::WriteGate;
 use crate::tier::extension::Unlisted;
 use crate::usage::Traffic;
 use anabranch_cluster::{NodeError, Router, ViewWatch, Writable};
-use anabranch_consensus::{BarrierError, Group, ProposeError, TransferError};
+use anabranch_consensus::{BarrierError, Confirmation, Group, ProposeError, TransferError};
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_shard::Outcome;
 use anabranch_types::{Counter, GroupId, Monotonic, ReplicaId, StreamUid};
@@ -170,8 +170,8 @@ impl LocalReplica {
     }
 
     /// See [`Group::leader_barrier`].
-    pub(crate) async fn leader_barrier(&self) -> Result<(), NodeError> {
-        self.group.leader_barrier().await.map_err(|error| self.barrier_failed(error))
+    pub(crate) async fn leader_barrier(&self, carried: Option<Confirmation>) -> Result<(), NodeError> {
+        self.group.leader_barrier(carried).await.map_err(|error| self.barrier_failed(error))
     }
 
     fn barrier_failed(&self, error: BarrierError) -> NodeError {

@@ -137,8 +137,17 @@ async fn search_any_copy(
         let mut from = step.start;
         let mut key = None;
         while from < published {
-            let request =
-                ReadRequest { group, shard, from, records_max: 1, bytes_max: 1, wait_max, subscription: None, attempt };
+            let request = ReadRequest {
+                group,
+                shard,
+                from,
+                records_max: 1,
+                bytes_max: 1,
+                wait_max,
+                subscription: None,
+                attempt,
+                confirmation: None,
+            };
             from = match read_any_copy(replica, request, FETCH_WAIT).await {
                 Ok(reply) => {
                     let Some(record) = reply.records.first() else {

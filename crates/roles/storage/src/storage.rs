@@ -20,7 +20,7 @@ use anabranch_cluster::{
     ShardKey, SplitCall, SplitVerdict, StateHash, StorageNode, StoredShards, StreamLoad, TierCall, TierReply, TrimCall,
     UsageDetail, WallTimes,
 };
-use anabranch_consensus::GroupOptions;
+use anabranch_consensus::{Confirmation, GroupOptions};
 use anabranch_metric_store::{Minute, decode, encode};
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_types::{Counter, GroupId, NodeId, RecordMark, ReplicaId, ShardId, StreamUid, is_majority};
@@ -296,6 +296,10 @@ impl StorageNode for Storage {
 
     fn has_backlog(&self, request: &ReadRequest) -> bool {
         self.hosted(request.group).is_some_and(|host| read::follower::has_backlog(&host, request))
+    }
+
+    fn confirmation(&self, group: GroupId) -> Option<Confirmation> {
+        self.hosted(group)?.group().confirmation()
     }
 
     fn grant_read(&self, request: ReadRequest) -> BoxFuture<'_, Result<Option<ReadGrant>, NodeError>> {

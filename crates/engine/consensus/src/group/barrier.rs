@@ -2,8 +2,9 @@
 
 use crate::error::BarrierError;
 use crate::group::Group;
-use crate::group::confirmations::ReadBegun;
+use crate::group::confirmations::{Confirmation, ReadBegun};
 use crate::group::read_heartbeats::ReadHeartbeats;
+use crate::log::codec::decode_vote;
 use crate::raft_types::{RaftLogId, RaftStoredMembership};
 use crate::transport::Peer;
 use anabranch_types::ReplicaId;
@@ -33,19 +34,29 @@ impl Group {
     /// # Errors
     /// [`BarrierError`] if this replica cannot confirm that it is the leader.
     pub fn read_barrier(&self) -> BoxFuture<'_, Result<(), BarrierError>> {
-        Box::pin(self.barrier(Awaited::Committed))
+        Box::pin(self.barrier(Awaited::Committed, None))
     }
 
     /// Like [`Group::read_barrier`], but does not wait for this leader's own entries, whose apply can wait for a flush.
     /// That suffices if only the leader acknowledges a write, and only once reads see it.
     ///
+    /// It sends no heartbeat if `carried` makes a majority. The read then sees what was acknowledged before that was created.
+    ///
     /// # Errors
     /// Those of [`Group::read_barrier`].
-    pub fn leader_barrier(&self) -> BoxFuture<'_, Result<(), BarrierError>> {
-        Box::pin(self.barrier(Awaited::EarlierTerms))
+    pub fn leader_barrier(&self, carried: Option<Confirmation>) -> BoxFuture<'_, Result<(), BarrierError>> {
+        Box::pin(self.barrier(Awaited::EarlierTerms, carried))
     }
 
-    async fn barrier(&self, awaited: Awaited) -> Result<(), BarrierError> {
+    /// What this replica would confirm in response to a heartbeat now. A newer vote is in the log before any other
+    /// replica can count it.
+    pub fn confirmation(&self) -> Option<Confirmation> {
+        let vote = decode_vote(self.log.state().vote?).ok()?;
+        let confirms = vote.committed && !*self.stopping.borrow() && !self.append_syncs.is_stalled();
+        confirms.then_some(Confirmation { replica: self.replica, term: vote.leader_id.term })
+    }
+
+    async fn barrier(&self, awaited: Awaited, carried: Option<Confirmation>) -> Result<(), BarrierError> {
         let read = self.read_heartbeats.confirmations.begin_read();
         // Within its lease, openraft returns the index at once. The lease proves nothing: only the confirmations do.
         // Without a lease, the read waits for the pacer, whose pauses a heartbeat must not interrupt.
@@ -63,10 +74,12 @@ impl Group {
         let term = read_index.committed_leader_id().term;
         // A new leader's read index is its first entry, which may not be committed yet.
         let is_committed = linearizer.applied().is_some_and(|applied| applied.committed_leader_id().term == term);
-        tokio::select! {
-            biased;
-            confirmed = self.confirm(read, term, is_committed.then_some(read_index), &members) => confirmed?,
-            error = self.deposed(term) => return Err(error),
+        if !carried.is_some_and(|carried| carried.suffices(term, self.replica.0, members.membership())) {
+            tokio::select! {
+                biased;
+                confirmed = self.confirm(read, term, is_committed.then_some(read_index), &members) => confirmed?,
+                error = self.deposed(term) => return Err(error),
+            }
         }
         if awaited == Awaited::EarlierTerms && is_committed {
             return Ok(());

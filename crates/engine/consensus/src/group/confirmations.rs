@@ -4,13 +4,31 @@
 //! (`network/heartbeats.rs`), and does not see the heartbeats of reads. This module credits each response to its own
 //! request.
 
-use anabranch_types::is_majority;
+use anabranch_types::{ReplicaId, is_majority};
 use openraft::Membership;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::watch;
+
+/// A replica still followed the leader of `term` after a read had reached its node. The read carries this to the leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Confirmation {
+    pub replica: ReplicaId,
+    pub term: u64,
+}
+
+impl Confirmation {
+    /// Whether it makes a majority with `this`, the leader of `term`.
+    pub(crate) fn suffices<N: openraft::Node>(self, term: u64, this: u64, members: &Membership<u64, N>) -> bool {
+        self.term == term && has_majorities(members, |voter| [this, self.replica.0].contains(voter))
+    }
+}
+
+fn has_majorities<N: openraft::Node>(members: &Membership<u64, N>, follows: impl Fn(&u64) -> bool) -> bool {
+    members.get_joint_config().iter().all(|voters| is_majority(voters, |voter| follows(voter)))
+}
 
 /// Orders reads against requests to followers. Clones share the state.
 ///
@@ -98,7 +116,7 @@ impl Confirmations {
             let heard = newest.get(voter).is_some_and(|sent| sent.term == term && sent.reads >= read);
             *voter == this || heard
         };
-        members.get_joint_config().iter().all(|voters| is_majority(voters, |voter| follows(voter)))
+        has_majorities(members, follows)
     }
 }
 
@@ -170,6 +188,18 @@ mod tests {
         assert!(!is_confirmed(&confirmations, read, &others));
         confirmations.followed(3, confirmations.send(3));
         assert!(is_confirmed(&confirmations, read, &others));
+    }
+
+    #[test]
+    fn a_carried_confirmation_suffices_only_in_its_term_and_with_every_majority() {
+        let suffices = |replica, term, voters: &[&[u64]]| {
+            Confirmation { replica: ReplicaId(replica), term }.suffices(3, 1, &members(voters))
+        };
+        assert!(suffices(2, 3, &[&[1, 2, 3]]) && suffices(2, 3, &[&[1, 2, 3], &[1, 2, 4]]));
+        assert!(!suffices(2, 2, &[&[1, 2, 3]]) && !suffices(2, 4, &[&[1, 2, 3]]));
+        assert!(!suffices(1, 3, &[&[1, 2, 3]]), "the leader counts once");
+        assert!(!suffices(4, 3, &[&[1, 2, 3]]), "a learner");
+        assert!(!suffices(2, 3, &[&[1, 2, 3, 4]]) && !suffices(3, 3, &[&[1, 2, 3], &[1, 2, 4]]));
     }
 
     #[test]

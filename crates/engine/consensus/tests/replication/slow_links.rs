@@ -118,6 +118,26 @@ async fn a_read_sends_heartbeats_only_to_a_majority() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_read_that_carries_a_confirmation_needs_no_heartbeat_until_another_replica_leads() {
+    let _in_place = BlockingInPlace::on_this_thread();
+    let (cluster, leader) = settled().await;
+    let followers = others(leader);
+    let read_through = |follower| cluster.group(leader).leader_barrier(cluster.group(follower).confirmation());
+    for follower in followers {
+        cluster.wires.cut_one_way(replica(leader), replica(follower));
+        cluster.wires.cut_one_way(replica(follower), replica(leader));
+    }
+    read_through(followers[0]).await.unwrap();
+
+    acknowledged_by(&cluster, &followers).await;
+    for follower in followers {
+        assert!(cluster.group(follower).confirmation().unwrap().term > cluster.group(leader).term());
+        assert!(read_through(follower).await.is_err());
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_silent_follower_delays_only_one_read() {
     let _in_place = BlockingInPlace::on_this_thread();
     for nth in 0..2 {

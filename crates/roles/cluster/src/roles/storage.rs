@@ -9,6 +9,7 @@ use crate::roles::split::{SplitCall, SplitVerdict};
 use crate::roles::tier::{TierCall, TierReply};
 use crate::roles::trim::TrimCall;
 use anabranch_catalog::{Ending, Shard, StreamMap};
+use anabranch_consensus::Confirmation;
 use anabranch_limiter::Bucket;
 use anabranch_runtime::Holder;
 use anabranch_shard::{Bundle, PutChunks, PutRecordRef};
@@ -199,6 +200,8 @@ pub struct ReadRequest {
     pub subscription: Option<SubscriptionRead>,
     /// A retry is not throttled, because the lost reply may have exhausted the budget.
     pub attempt: Attempt,
+    /// Only the router sets it, because it holds for one group and for one read of a client.
+    pub confirmation: Option<Confirmation>,
 }
 
 impl ReadRequest {
@@ -333,6 +336,11 @@ pub trait StorageNode: Send + Sync + 'static {
     /// the role is remote.
     fn has_backlog(&self, _request: &ReadRequest) -> bool {
         false
+    }
+
+    /// That of this node's replica, for the reads that have begun. `None` if the role is remote.
+    fn confirmation(&self, _group: GroupId) -> Option<Confirmation> {
+        None
     }
 
     /// The node of this role, unless it is the local one.

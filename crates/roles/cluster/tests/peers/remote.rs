@@ -97,7 +97,7 @@ pub fn read() -> ReadRequest {
     let subscription = SubscriptionRead { consumer: MapVersion(5), subscription: RequestId(6), begun, begins: true };
     let (subscription, attempt) = (Some(subscription), Attempt::First);
     let (group, shard, from) = (GROUP, SHARD, Counter::END);
-    ReadRequest { group, shard, from, records_max, bytes_max, wait_max, subscription, attempt }
+    ReadRequest { group, shard, from, records_max, bytes_max, wait_max, subscription, attempt, confirmation: None }
 }
 
 pub fn records_of(sizes: &[usize]) -> ReadReply {

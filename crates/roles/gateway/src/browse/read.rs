@@ -59,6 +59,7 @@ impl ShardReader<'_> {
             wait_max: READ_WAIT,
             subscription: Some(read_budget(BUDGET_ID, 0)),
             attempt,
+            confirmation: None,
         };
         let deadline = gateway.deadline(context, gateway.options.read_timeout);
         match gateway.read_on_leader(read, deadline).await {

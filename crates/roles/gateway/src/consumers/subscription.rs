@@ -200,6 +200,7 @@ impl ShardSubscription {
             wait_max: wait,
             subscription: Some(subscription),
             attempt: Attempt::First,
+            confirmation: None,
         })
     }
 

@@ -141,5 +141,6 @@ fn lag_read(map: &StreamMap, shard: &Shard, from: Counter) -> ReadRequest {
         // No group has id 0, and a repeated read is never throttled. So measuring takes nothing from consumers.
         subscription: Some(read_budget(0, 0)),
         attempt: Attempt::Retry,
+        confirmation: None,
     }
 }

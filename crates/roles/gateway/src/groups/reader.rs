@@ -182,6 +182,7 @@ impl Reader {
             wait_max: READ_WAIT,
             subscription: Some(read_budget(self.group_id, self.lease.epoch.0)),
             attempt: Attempt::First,
+            confirmation: None,
         });
         let deadline = gateway.deadline(context, READ_WAIT + gateway.options.read_timeout);
         let reply = self.reads.read(gateway, read, deadline).await.map(|page| page.into_reply());

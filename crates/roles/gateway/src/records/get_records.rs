@@ -100,6 +100,7 @@ async fn read_shard(
         wait_max: request.wait_max,
         subscription: None,
         attempt: Attempt::First,
+        confirmation: None,
     };
     let read = if read.wait_max.is_zero() { read } else { gateway.as_batch(read) };
 

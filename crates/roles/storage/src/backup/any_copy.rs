@@ -59,6 +59,7 @@ async fn export_any_copy(
         wait_max: Duration::ZERO,
         subscription: None,
         attempt: Attempt::First,
+        confirmation: None,
     };
     match crate::read::read_any_copy(replica, request, Duration::ZERO).await {
         Err(NodeError::CorruptRecords { next, .. }) => {

@@ -37,7 +37,8 @@ pub(super) async fn scan(
     let wait_max = Duration::ZERO;
     let subscription = None;
     let attempt = Attempt::First;
-    let request = ReadRequest { group, shard, from, records_max, bytes_max, wait_max, subscription, attempt };
+    let request =
+        ReadRequest { group, shard, from, records_max, bytes_max, wait_max, subscription, attempt, confirmation: None };
     let reply = replica.read(request, fetch_wait).await?;
     Ok(ReadReply { records: reply.records.expand()?, ..reply })
 }

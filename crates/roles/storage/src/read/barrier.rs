@@ -33,7 +33,12 @@ impl LastBarrier {
 /// Confirms that this replica may serve `request`.
 pub(crate) async fn pass(host: &HostedGroup, request: &ReadRequest) -> Result<(), NodeError> {
     let term = host.group().term();
-    pass_or_share(host, term, is_continued(host, term, request)).await
+    let may_share = is_continued(host, term, request);
+    if !may_share && request.confirmation.is_some() {
+        // Other reads cannot share this barrier, because the request may have been delayed for any time.
+        return host.leader_barrier(request.confirmation).await;
+    }
+    pass_or_share(host, term, may_share).await
 }
 
 pub(super) async fn pass_or_share(host: &HostedGroup, term: u64, may_share: bool) -> Result<(), NodeError> {
@@ -41,7 +46,7 @@ pub(super) async fn pass_or_share(host: &HostedGroup, term: u64, may_share: bool
     if may_share && host.last_barrier().is_recent(term, now) {
         return host.check_leader();
     }
-    host.leader_barrier().await?;
+    host.leader_barrier(None).await?;
     host.last_barrier().record(term, now);
     Ok(())
 }

@@ -193,7 +193,7 @@ fn flip_a_bit(dir: &Path) {
 fn from_the_beginning() -> ReadRequest {
     let (from, records_max, bytes_max, wait_max) = (Counter::ZERO, 10, 1 << 20, Duration::ZERO);
     let (group, shard, subscription, attempt) = (GROUP, SHARD, None, Attempt::First);
-    ReadRequest { group, shard, from, records_max, bytes_max, wait_max, subscription, attempt }
+    ReadRequest { group, shard, from, records_max, bytes_max, wait_max, subscription, attempt, confirmation: None }
 }
 
 /// A group that node 1 leads.

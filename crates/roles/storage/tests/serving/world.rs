@@ -269,7 +269,7 @@ pub async fn put_one(world: &World, id: u128, text: &str) -> Vec<RecordResult> {
 pub fn read_of(shard: ShardKey, from: Counter) -> ReadRequest {
     let (records_max, bytes_max, wait_max) = (10_000, 10 << 20, Duration::ZERO);
     let (group, subscription, attempt) = (GROUP, None, Attempt::First);
-    ReadRequest { group, shard, from, records_max, bytes_max, wait_max, subscription, attempt }
+    ReadRequest { group, shard, from, records_max, bytes_max, wait_max, subscription, attempt, confirmation: None }
 }
 
 pub fn one_item(mut reply: PutReply) -> Vec<RecordResult> {

@@ -6,8 +6,11 @@ use super::{
 };
 use crate::error::NodeError;
 use crate::roles::storage::{ReadGrant, ReadReply, ReadRequest, SubscriptionRead};
+use anabranch_consensus::Confirmation;
 use anabranch_proto::peer::v1 as proto;
-use anabranch_types::{ChunkList, Chunks, Counter, GroupId, MapVersion, RecordMark, RecordOut, RequestId, Timestamp};
+use anabranch_types::{
+    ChunkList, Chunks, Counter, GroupId, MapVersion, RecordMark, RecordOut, ReplicaId, RequestId, Timestamp,
+};
 use bytes::Bytes;
 use std::time::Duration;
 
@@ -27,6 +30,7 @@ pub(in crate::wire) fn read_out(request: ReadRequest) -> proto::ReadRequest {
         attempt: attempt_out(request.attempt),
         accepts_chunks: true,
         follower_node: None,
+        confirmation: request.confirmation.map(|of| proto::Confirmation { replica: of.replica.0, term: of.term }),
     }
 }
 
@@ -44,6 +48,7 @@ pub(in crate::wire) fn read_in(request: proto::ReadRequest) -> Result<ReadReques
         },
         subscription: request.subscription.map(subscription_in).transpose()?,
         attempt: attempt_in(request.attempt)?,
+        confirmation: request.confirmation.map(|of| Confirmation { replica: ReplicaId(of.replica), term: of.term }),
     })
 }
 

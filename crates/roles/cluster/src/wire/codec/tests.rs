@@ -280,7 +280,9 @@ proptest! {
     ) {
         let (group, records_max) = (GroupId(group), records_max as usize);
         let attempt = if again { Attempt::Retry } else { Attempt::First };
-        let request = ReadRequest { group, shard, from, records_max, bytes_max, wait_max, subscription, attempt };
+        let confirmation = again.then_some(anabranch_consensus::Confirmation { replica: ReplicaId(7), term: bytes_max });
+        let request =
+            ReadRequest { group, shard, from, records_max, bytes_max, wait_max, subscription, attempt, confirmation };
         same(read_in(over_the_wire(read_out(request))).unwrap(), request);
         let granted = crate::GrantedRead { request, grant, awaited, is_for_feed: again };
         same(granted_read_in(over_the_wire(granted_read_out(granted))).unwrap(), granted);

@@ -167,7 +167,8 @@ async fn read(storage: &RemoteStorage, shard: ShardKey) -> bool {
     let (from, wait_max) = (Counter::ZERO, Duration::ZERO);
     let (group, records_max, bytes_max) = (GroupId(1), 9, 99);
     let (subscription, attempt) = (None, Attempt::First);
-    let request = ReadRequest { group, shard, from, records_max, bytes_max, wait_max, subscription, attempt };
+    let request =
+        ReadRequest { group, shard, from, records_max, bytes_max, wait_max, subscription, attempt, confirmation: None };
     let Ok(reply) = storage.read(request).await else { return false };
     let Ok(records) = reply.records.clone().into_records().map(Vec::from_iter) else { return false };
     let keys = records.iter().filter_map(|record| record.partition_key.as_deref());

@@ -59,6 +59,7 @@ fn request(from: u64) -> ReadRequest {
         wait_max: Duration::MAX,
         subscription: None,
         attempt: Attempt::First,
+        confirmation: None,
     }
 }
 

@@ -69,6 +69,7 @@ impl Model {
             wait_max: Duration::MAX,
             subscription: None,
             attempt: Attempt::First,
+            confirmation: None,
         };
         self.roster.add(no, Member { id, read });
         self.readers.insert(id, (no, from, Vec::new()));
