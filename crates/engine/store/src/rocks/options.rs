@@ -30,6 +30,9 @@ const ROUTINE_WARNINGS: [&str; 4] =
 /// The memtable arena block size. Entries below a quarter of it share blocks. With RocksDB's default, a column family
 /// with a single entry would use 1 MiB.
 const ARENA_BLOCK_BYTES: usize = 64 << 10;
+/// Small chunks of JSON take a tenth more space in blocks of half this size. Larger blocks would widen each small read,
+/// and each corrupt range.
+const BUCKET_BLOCK_BYTES: usize = 32 << 10;
 /// The number of sorted runs in a bucket that triggers compaction. Each flush adds one.
 pub(super) const BUCKET_FILES_MAX: i32 = 64;
 /// High enough that a bucket's file count never stalls writes.
@@ -129,7 +132,7 @@ impl SharedResources {
     /// compaction merges runs of similar size, so write amplification grows only with the logarithm of the flushes.
     pub(super) fn bucket(&self, options: &StoreOptions) -> Options {
         let mut family = self.family(options);
-        let mut table = self.table(16 << 10);
+        let mut table = self.table(BUCKET_BLOCK_BYTES);
         // Only the top level of a partitioned index is pinned. Whole indexes of large files would outgrow the cache.
         table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
         family.set_block_based_table_factory(&table);
