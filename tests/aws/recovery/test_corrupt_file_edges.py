@@ -14,7 +14,7 @@ from data_commands import Commands
 
 def _data(stream, at):
     """Fills a block, and does not compress."""
-    return random.Random(f"{stream} {at}").randbytes(20_000)
+    return random.Random(f"{stream} {at}").randbytes(40_000)
 
 
 def _put(node, stream, positions):

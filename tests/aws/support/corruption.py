@@ -15,7 +15,7 @@ RANGE = re.compile(rf"records of {SHARD} in stream \S+ from sequence number (\d+
 def fill(kinesis: Any, stream: str) -> list[str]:
     """Puts records whose partition key is their position, and returns their sequence numbers.
 
-    Each put is one compressed chunk, which fills a block.
+    Each put is one compressed chunk, and two fill a block.
     """
     numbers: list[str] = []
     while len(numbers) < RECORDS:

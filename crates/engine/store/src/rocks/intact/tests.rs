@@ -44,7 +44,7 @@ impl Bucket {
         let options = StoreOptions {
             compress: false,
             compaction_reserve_bytes: 0,
-            ingest_from_bytes: 128 << 10,
+            ingest_from_bytes: 256 << 10,
             ..StoreOptions::default()
         };
         Bucket { store: RocksStore::open(dir.path(), &options, &shared).unwrap(), dir }
@@ -55,7 +55,7 @@ impl Bucket {
         batch.create_bucket(1);
         for (series, number) in SERIES.into_iter().flat_map(|series| numbers.clone().map(move |at| (series, at))) {
             let mut value = mark(series, number).into_bytes();
-            value.resize(17 << 10, b'.');
+            value.resize(34 << 10, b'.');
             batch.put(Family::Bucket(1), &key(series, number), &value);
         }
         self.store.write(batch).unwrap();
@@ -170,7 +170,7 @@ fn rewritten_files_are_read_past_a_corrupt_block() {
     let bucket = Bucket::new();
     bucket.flush(0..9);
     let keep = key(2, 0)..key(4, 0);
-    let mut rewrite = Some(Rewrite::new(1, vec![keep], 40 << 10));
+    let mut rewrite = Some(Rewrite::new(1, vec![keep], 80 << 10));
     while let Some(step) = rewrite {
         rewrite = bucket.store.rewrite(step).unwrap();
     }
