@@ -36,11 +36,12 @@ pub enum Job {
     /// The job with one application, after which the files are measured.
     StoredNative,
     StoredAws,
-    Shards100,
-    Shards1000,
-    /// Shards at their limit, so that each event is large.
+    /// Shards at their limit, so that each event is large. They come first, because the flushes that the next loads
+    /// leave behind cost more than a subscriber.
     FullShards,
     SubscribedFullShards,
+    Shards100,
+    Shards1000,
 }
 
 impl Job {
@@ -58,7 +59,7 @@ impl Job {
             Job::Shards1000 => ("1,000 shards", "aws-job --applications 0"),
             Job::FullShards => ("9 full shards", "aws-job --applications 0 --records-per-second 9000"),
             Job::SubscribedFullShards => {
-                ("9 full shards, 1 subscriber", "aws-job --applications 1 --records-per-second 9000")
+                ("9 full shards, 3 subscribers", "aws-job --applications 3 --records-per-second 9000")
             }
         }
     }
