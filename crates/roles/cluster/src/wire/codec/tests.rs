@@ -280,7 +280,8 @@ proptest! {
     ) {
         let (group, records_max) = (GroupId(group), records_max as usize);
         let attempt = if again { Attempt::Retry } else { Attempt::First };
-        let confirmation = again.then_some(anabranch_consensus::Confirmation { replica: ReplicaId(7), term: bytes_max });
+        let replica = anabranch_types::ReplicaId(7);
+        let confirmation = again.then_some(anabranch_consensus::Confirmation { replica, term: bytes_max });
         let request =
             ReadRequest { group, shard, from, records_max, bytes_max, wait_max, subscription, attempt, confirmation };
         same(read_in(over_the_wire(read_out(request))).unwrap(), request);
