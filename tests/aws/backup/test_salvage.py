@@ -202,7 +202,7 @@ def a_catalog_that_lags_is_reported_and_checkpoints_ahead_of_it_are_reset(start_
 def a_corrupt_block_leaves_a_gap_that_the_log_or_another_survivor_fills(start_node, tmp_path):
     node, location = start_node("--stream", f"{STREAM}:1", "--no-limits"), tmp_path / "backups"
     Commands(node.api).output("backup", "create", tmp_path / "catalog")
-    _put(node, *map(str, range(30)), size=20_000)
+    _put(node, *map(str, range(30)), size=40_000)
     expected = _data(node)
     node.stop()
     other = shutil.copytree(node.data_dir, tmp_path / "other")

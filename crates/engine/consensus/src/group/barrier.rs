@@ -60,7 +60,13 @@ impl Group {
         let read = self.read_heartbeats.confirmations.begin_read();
         // Within its lease, openraft returns the index at once. The lease proves nothing: only the confirmations do.
         // Without a lease, the read waits for the pacer, whose pauses a heartbeat must not interrupt.
-        let linearizer = match self.raft.get_local_read_linearizer(LinearizerOption::new(None, false)).await {
+        let option = LinearizerOption::new(None, false);
+        let linearizer = if self.uses_published_index(awaited) {
+            self.raft.get_local_read_linearizer(option).await
+        } else {
+            self.raft.get_read_linearizer(option).await
+        };
+        let linearizer = match linearizer {
             Ok(linearizer) => linearizer,
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
                 return Err(BarrierError::NotLeader { leader: forward.leader_id.map(ReplicaId) });
@@ -85,6 +91,12 @@ impl Group {
             return Ok(());
         }
         linearizer.await_ready(&self.raft).await.map(drop).map_err(unavailable)
+    }
+
+    /// Whether a barrier skips openraft's queue. A full barrier must not overtake the proposals there, and that of a
+    /// replica without peers would never yield.
+    fn uses_published_index(&self, awaited: Awaited) -> bool {
+        awaited == Awaited::EarlierTerms && self.raft.metrics().borrow_watched().membership_config.nodes().count() > 1
     }
 
     /// Asks the followers that responded last, as many as a majority needs. If they are late, it asks the others.
