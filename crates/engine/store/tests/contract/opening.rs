@@ -203,7 +203,7 @@ fn dropping_a_bucket_frees_the_disk_at_the_next_flush() {
     let store = open(temporary.path()).expect("opens");
     write(&store, |batch| {
         batch.create_bucket(1);
-        (0..64_u32).for_each(|key| batch.put(Family::Bucket(1), &key.to_be_bytes(), &incompressible(16 << 10)));
+        (0..64_u32).for_each(|key| batch.put(Family::Bucket(1), &key.to_be_bytes(), &incompressible(32 << 10)));
     });
     store.flush().expect("flush");
     assert!(store.stats().table_bytes > 1 << 20);
