@@ -41,7 +41,9 @@ pub enum Job {
     FullShards,
     SubscribedFullShards,
     Shards100,
+    SubscribedShards100,
     Shards1000,
+    SubscribedShards1000,
 }
 
 impl Job {
@@ -56,7 +58,9 @@ impl Job {
             Job::StoredNative => ("Stored job", "job --applications 1"),
             Job::StoredAws => ("Stored job, AWS API", "aws-job --applications 1"),
             Job::Shards100 => ("100 shards", "aws-job --applications 0"),
+            Job::SubscribedShards100 => ("100 shards, 1 subscriber", "aws-job --applications 1"),
             Job::Shards1000 => ("1,000 shards", "aws-job --applications 0"),
+            Job::SubscribedShards1000 => ("1,000 shards, 1 subscriber", "aws-job --applications 1"),
             Job::FullShards => ("9 full shards", "aws-job --applications 0 --records-per-second 9000"),
             Job::SubscribedFullShards => {
                 ("9 full shards, 3 subscribers", "aws-job --applications 3 --records-per-second 9000")
@@ -85,8 +89,8 @@ impl Job {
     /// The shards of its stream, unless it uses that of the whole job.
     fn own_shards(self) -> Option<u32> {
         match self {
-            Job::Shards100 => Some(100),
-            Job::Shards1000 => Some(1000),
+            Job::Shards100 | Job::SubscribedShards100 => Some(100),
+            Job::Shards1000 | Job::SubscribedShards1000 => Some(1000),
             Job::FullShards | Job::SubscribedFullShards => Some(9),
             _ => None,
         }

@@ -132,7 +132,9 @@ fn tuning() -> Vec<Row> {
     let capacity = |job| row("capacity", ThreeNodes, Work::Job(job)).of(Cpu);
     vec![
         capacity(Job::Shards100),
+        capacity(Job::SubscribedShards100),
         capacity(Job::Shards1000),
+        capacity(Job::SubscribedShards1000),
         capacity(Job::FullShards),
         capacity(Job::SubscribedFullShards),
         row("bulk-32", ThreeNodes, Work::SmallBulk).baseline().at_least(0.97),
