@@ -31,7 +31,8 @@ impl WireError {
         match self {
             WireError::Api(error, encoding) => {
                 let reply = encoded(status_of(error.code), error.code.name(), &error.message, encoding);
-                match error.retry_after {
+                // The server gives each 503 a random time, so that the clients do not return together.
+                match error.retry_after.filter(|_| error.code != ErrorCode::ServiceUnavailable) {
                     Some(wait) => reply.with_retry_after(wait),
                     None => reply,
                 }

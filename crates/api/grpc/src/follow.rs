@@ -33,6 +33,8 @@ const PAUSE: Duration = Duration::from_millis(100);
 const QUICK_READ: Duration = Duration::from_millis(100);
 /// The most that a catch-up read grows by.
 const GROWTH_MAX: u64 = 4;
+/// After this many retries in a row for memory, the call ends, so that the client can try another node.
+const SHORTAGES_MAX: u32 = 20;
 
 /// A position in a shard, with the data needed to renew its iterator.
 pub(crate) struct Cursor {
@@ -69,6 +71,7 @@ pub(crate) async fn run(call: Call, mut cursor: Cursor, messages: mpsc::Sender<M
     let mut is_first = true;
     let mut is_behind = false;
     let mut growth = 1;
+    let mut shortages = 0;
     let mut state = FollowState::default();
     let limits = &call.shared.options.limits;
 
@@ -82,7 +85,7 @@ pub(crate) async fn run(call: Call, mut cursor: Cursor, messages: mpsc::Sender<M
         };
         let page = match page {
             Ok(page) => page,
-            Err(error) if error.code == ErrorCode::ProvisionedThroughputExceeded => {
+            Err(error) if is_retried(&error, &mut shortages) => {
                 drop(catch_up);
                 growth = 1;
                 let pause = call.env.sleep(error.retry_after.unwrap_or(PAUSE));
@@ -99,6 +102,7 @@ pub(crate) async fn run(call: Call, mut cursor: Cursor, messages: mpsc::Sender<M
             Err(error) => return Err(CallError::from(error).to_status()),
         };
 
+        shortages = 0;
         call.bytes.set_holder(page.holder.clone());
         cursor.last = page.records.last().or(cursor.last);
         let next = page.next.clone();
@@ -118,6 +122,16 @@ pub(crate) async fn run(call: Call, mut cursor: Cursor, messages: mpsc::Sender<M
         wait_max = call.shared.options.timeouts.follow_wait;
         is_first = false;
     }
+}
+
+/// Only a shortage of memory is `ServiceUnavailable` with a hint. The read that meets it has just evicted the stalled
+/// readers that caused it.
+fn is_retried(error: &ApiError, shortages: &mut u32) -> bool {
+    if error.code == ErrorCode::ServiceUnavailable && error.retry_after.is_some() {
+        *shortages += 1;
+        return *shortages <= SHORTAGES_MAX;
+    }
+    error.code == ErrorCode::ProvisionedThroughputExceeded
 }
 
 /// The memory that a stalled stream holds: the current read and the buffered messages.

@@ -3,9 +3,13 @@
 use crate::gateway::Gateway;
 use anabranch_api::{ApiError, ErrorCode, RequestContext, StreamSelector, messages};
 use anabranch_catalog::{Shard, StreamMap, StreamStatus};
-use anabranch_cluster::NodeError;
+use anabranch_cluster::{Cause, NodeError};
 use anabranch_types::{Counter, SequenceNumber, ShardId, StreamName, Timestamp};
 use std::sync::Arc;
+use std::time::Duration;
+
+/// A failed charge evicts stalled clients. Their memory is normally free after this time.
+const EVICTION_TIME: Duration = Duration::from_millis(100);
 
 /// The stream name in `selector`.
 ///
@@ -140,11 +144,14 @@ pub(crate) fn node_failed(error: &NodeError) -> ApiError {
 
 /// Like [`node_failed`], for a call that changes nothing and so can be retried after a timeout (D16).
 pub(crate) fn read_failed(error: &NodeError) -> ApiError {
-    if let NodeError::Unknown { .. } = error {
-        tracing::warn!(%error, "read got no response inside the cluster");
-        return messages::not_yet("no node responded");
+    match error {
+        NodeError::Unknown { .. } => {
+            tracing::warn!(%error, "read got no response inside the cluster");
+            messages::not_yet("no node responded")
+        }
+        NodeError::Unavailable(Cause::NoMemory) => node_failed(error).with_retry_after(EVICTION_TIME),
+        _ => node_failed(error),
     }
-    node_failed(error)
 }
 
 /// Like [`read_failed`], for a read of `shard` at `from`. An error about corruption names the records.
@@ -174,5 +181,16 @@ pub(crate) fn shard_read_failed(error: &NodeError, stream: &StreamName, shard: &
             ApiError::new(ErrorCode::InternalFailure, message)
         }
         error => read_failed(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_read_that_lacks_memory_is_unavailable_with_a_hint() {
+        let hint = |cause| read_failed(&NodeError::Unavailable(cause)).retry_after;
+        assert_eq!((hint(Cause::NoMemory), hint(Cause::Fetching)), (Some(EVICTION_TIME), None));
     }
 }

@@ -40,6 +40,8 @@ impl Message {
         let mut head = Vec::with_capacity(PREFIX_BYTES + fields.encoded_len() + FIELD_HEAD_BYTES_MAX + copied_bytes);
         head.put_bytes(0, PREFIX_BYTES);
         fields.encode(&mut head).expect("a vector grows");
+        // The charge of its records makes room for that of their copy.
+        drop(fields);
         if chunks_bytes > 0 {
             encode_key(CHUNKS_FIELD, WireType::LengthDelimited, &mut head);
             encode_varint(chunks_bytes as u64, &mut head);

@@ -11,6 +11,7 @@ use anabranch_proto::v1::starting_position::{Here, Start};
 use anabranch_proto::v1::*;
 use anabranch_types::{ChunkList, Chunks, SequenceNumber};
 use futures::FutureExt;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -244,6 +245,31 @@ async fn a_throttled_read_is_retried_after_the_hint() {
     let mut follower = follow(&harness).await;
     next(&mut follower).await;
     assert_eq!(harness.env.clock.monotonic() - begun, Duration::from_millis(2_100));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_outlasts_brief_shortages_of_memory_but_no_long_one_and_no_other_outage() {
+    let outage = ApiError::new(ErrorCode::ServiceUnavailable, "later");
+    let shortage = outage.clone().with_retry_after(Duration::from_millis(100));
+    for (error, failures_in_a_row, goes_on) in [(shortage.clone(), 20, true), (shortage, 21, false), (outage, 1, false)]
+    {
+        let harness = Harness::open();
+        let shard = Shard::of(&harness.fake);
+        let (calls, served) = (AtomicU32::new(1), shard.clone());
+        harness.fake.get_records.handle(move |request| {
+            let fails = !calls.fetch_add(1, Ordering::Relaxed).is_multiple_of(failures_in_a_row + 1);
+            let (error, shard) = (error.clone(), served.clone());
+            async move { if fails { Err(error) } else { shard.read(request).await } }.boxed()
+        });
+        let mut follower = follow(&harness).await;
+        if goes_on {
+            next(&mut follower).await;
+            shard.write("one");
+            assert_eq!(texts(&next(&mut follower).await), ["one"]);
+        } else {
+            assert_eq!(follower.message().await.expect_err("the call ends").code(), Code::Unavailable);
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -46,7 +46,7 @@ async fn replies_of_several_pieces_arrive_whole_and_are_charged() {
     assert_eq!(memory.free_bytes(), MEMORY_BYTES);
 
     let busy = memory.charge(MEMORY_BYTES - 50_000).unwrap();
-    assert!(matches!(remote.read(read()).await, Err(NodeError::Unavailable { .. })));
+    assert_eq!(remote.read(read()).await.err(), Some(NodeError::Unavailable(anabranch_cluster::Cause::NoMemory)));
     drop(busy);
     *script.read.lock() = Ok(records_of(&[10 << 20]));
     assert_eq!(remote.read(read()).await.unwrap().records.to_vec()[0].data.len(), 10 << 20);

@@ -6,7 +6,7 @@ use super::kms_errors::kms_failed;
 use super::record_format::{DecryptError, RecordKey, RecordKeyId, plaintext_bytes};
 use crate::gateway::Gateway;
 use crate::resolve::node_failed;
-use anabranch_api::{ApiError, ReadRecords, Record, messages};
+use anabranch_api::{ApiError, ReadRecords, Record};
 use anabranch_catalog::{Shard, StreamKey};
 use anabranch_cluster::{NodeError, ReadReply, RecordOut};
 use anabranch_runtime::{BudgetExhausted, Holder, MemoryBudget, blocking, response_cost};
@@ -68,7 +68,7 @@ pub(crate) async fn decrypt_prefix(
     });
     let (decrypted, failure) = decrypt_all(gateway.options.memory.of(holder), shard, keys, records).await?;
     let failure = failure.map(|failure| match failure {
-        DecryptFailure::NoMemory(spent) => messages::not_yet(spent),
+        DecryptFailure::NoMemory(spent) => crate::resolve::read_failed(&spent.into()),
         DecryptFailure::Corrupt { counter, reason } => corrupt(stream, shard, counter, reason),
     });
     Ok((decrypted, failure.or(key_error)))

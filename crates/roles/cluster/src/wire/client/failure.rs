@@ -2,7 +2,7 @@
 
 use super::connection::ConnectionError;
 use super::lane::NoLink;
-use crate::error::NodeError;
+use crate::error::{Cause, NodeError};
 use crate::wire::rejection::{RejectedField, Rejection};
 use anabranch_consensus::{Peer, TransportError};
 use anabranch_types::GroupId;
@@ -70,7 +70,8 @@ impl CallFailure {
                 | RejectedField::Removed
                 | RejectedField::Incarnation
                 | RejectedField::Connection => not_leader(group, &rejection.to_string()),
-                RejectedField::Message | RejectedField::Memory => NodeError::unavailable(rejection),
+                RejectedField::Memory => NodeError::Unavailable(Cause::NoMemory),
+                RejectedField::Message => NodeError::unavailable(rejection),
             },
             failure @ (CallFailure::Late(_) | CallFailure::Broke(_)) => {
                 NodeError::Unknown { reason: failure.to_string() }
