@@ -147,6 +147,23 @@ def frozen_grpc_readers_count_against_their_stream_and_not_their_user(_site):
     _site.put("orders")
 
 
+def the_log_and_health_name_the_frozen_one_among_the_readers_of_a_stream(_site):
+    operator = Commands(_site.api, AWS_ACCESS_KEY_ID="admin", AWS_SECRET_ACCESS_KEY="admin")
+    iterator = _site.fill("logs", 400)
+    for _ in range(64):
+        _site.begin_read("noisy", iterator)
+
+    def is_named_after_a_healthy_read():
+        _site.poll(iterator)
+        is_logged = 'slow_reader="user noisy from 127.0.0.1"' in _site.server.log.read_text()
+        health = operator.run("health", "--output", "json").stdout
+        return is_logged and b"stream logs, which user noisy reads slowly" in health
+
+    wait_until(is_named_after_a_healthy_read, "the reader's name", WAIT_SECONDS_MAX)
+    assert "user quiet" not in _site.server.log.read_text()
+    assert "noisy" not in page(_site.api, "/status")
+
+
 def a_consumer_that_freezes_on_many_streams_is_evicted_until_pages_are_full_again(_site):
     quiet = _site.fill("orders", QUIET_RECORDS)
     frozen = [_site.fill(f"logs-{nth}", QUIET_RECORDS) for nth in range(20)]

@@ -45,6 +45,8 @@ pub struct MemoryBudget {
     shared: Arc<Shared>,
     holder: Holder,
     address: Option<IpAddr>,
+    /// The user whose request now counts against a stream or a consumer.
+    reader: Option<Arc<str>>,
 }
 
 #[derive(Debug)]
@@ -92,7 +94,7 @@ impl MemoryBudget {
             transfers: Mutex::default(),
             next_position: AtomicU64::new(0),
         };
-        MemoryBudget { shared: Arc::new(shared), holder: Holder::Node, address: None }
+        MemoryBudget { shared: Arc::new(shared), holder: Holder::Node, address: None, reader: None }
     }
 
     /// A practically unlimited budget, for components used on their own.
@@ -103,13 +105,14 @@ impl MemoryBudget {
     /// The same budget and client, for `holder`.
     #[must_use]
     pub fn of(&self, holder: Holder) -> Self {
-        self.of_client(holder, self.address)
+        let reader = if let Holder::User(user) = &self.holder { Some(user) } else { self.reader.as_ref() };
+        MemoryBudget { reader: reader.cloned(), ..self.of_client(holder, self.address) }
     }
 
     /// The same budget, for `holder` and a client at `address`.
     #[must_use]
     pub fn of_client(&self, holder: Holder, address: Option<IpAddr>) -> Self {
-        MemoryBudget { shared: Arc::clone(&self.shared), holder, address }
+        MemoryBudget { shared: Arc::clone(&self.shared), holder, address, reader: None }
     }
 
     /// Creates an empty charge that can grow.
@@ -218,7 +221,7 @@ impl Charge {
     pub fn transfer(&mut self, holder: Holder) {
         if holder != self.budget.holder {
             self.share.transfer(holder.clone());
-            self.budget.holder = holder;
+            self.budget = self.budget.of(holder);
         }
     }
 

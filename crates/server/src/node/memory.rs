@@ -115,6 +115,7 @@ async fn watch(requests: MemoryBudget, env: Env) {
         metrics::memory_requests_bytes_max().set(usage.bytes_max as f64);
         metrics::memory_rejected().absolute(usage.rejected);
         metrics::memory_reclaimed().absolute(usage.reclaimed);
+        requests.find_slow_reader();
         requests.restore_reserve();
         env.sleep(WATCH_INTERVAL).await;
     }

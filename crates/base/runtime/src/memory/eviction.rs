@@ -1,11 +1,12 @@
 //! Takes memory back from transfers that wait on their clients. The largest account yields first.
 
 use super::{MemoryBudget, RESERVE_DIVISOR};
-use crate::pool::{Accounts, PressureKind};
+use crate::pool::{Accounts, Holding, PressureKind};
 use anabranch_types::Holder;
 use parking_lot::Mutex;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -31,6 +32,8 @@ pub(super) struct Transfer {
     since: Instant,
     size: Arc<Mutex<TransferSize>>,
     cancel: CancellationToken,
+    reader: Option<Arc<str>>,
+    address: Option<IpAddr>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -45,9 +48,31 @@ impl MemoryBudget {
     pub fn wait_for_client(&self, bytes: usize, cancel: CancellationToken) -> ClientWait {
         let position = self.shared.next_position.fetch_add(1, Ordering::Relaxed);
         let size = Arc::new(Mutex::new(TransferSize { bytes, grown_at: None }));
-        let transfer = Transfer { since: Instant::now(), size: Arc::clone(&size), cancel };
+        let (reader, address) = (self.reader.clone(), self.address);
+        let transfer = Transfer { since: Instant::now(), size: Arc::clone(&size), cancel, reader, address };
         self.shared.transfers.lock().insert((self.holder.clone(), position), transfer);
         ClientWait { budget: self.clone(), position, size }
+    }
+
+    /// Finds the user for whom most of the largest account waits, for the report of a later shortage. A stream's name
+    /// does not show which of its readers is frozen. Call it about once a second.
+    pub fn find_slow_reader(&self) {
+        let largest = self.shared.pool.holdings().into_iter().max_by_key(|holding| holding.amount);
+        let found = largest.and_then(|Holding { holder, .. }| self.slow_reader_of(&holder).map(|user| (holder, user)));
+        self.shared.pressure.set_slow_reader(found);
+    }
+
+    fn slow_reader_of(&self, account: &Holder) -> Option<Holding> {
+        let transfers = self.shared.transfers.lock();
+        let own = transfers.range((account.clone(), 0)..=(account.clone(), u64::MAX)).map(|(_, transfer)| transfer);
+        let now = Instant::now();
+        let mut by_user = BTreeMap::new();
+        for transfer in own.take_while(|transfer| transfer.since + SLOW_AFTER <= now) {
+            let Some(user) = &transfer.reader else { continue };
+            by_user.entry(user).or_insert((0, transfer.address)).0 += transfer.size.lock().bytes as u64;
+        }
+        let (user, (amount, address)) = by_user.into_iter().max_by_key(|(_, (amount, _))| *amount)?;
+        Some(Holding { holder: Holder::User(Arc::clone(user)), amount, address })
     }
 
     /// Evicts stalled transfers until an eighth of the budget will be free. Call it about once a second.

@@ -1,6 +1,6 @@
 //! Records that a pool was short, and who held it then. The node reads these records for its log, health and metrics.
 
-use super::Holding;
+use super::{Holder, Holding};
 use parking_lot::Mutex;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -52,7 +52,10 @@ struct Notes {
     counts: [AtomicU64; PressureKind::ALL.len()],
     /// Whether `largest` was set after the last report.
     is_current: AtomicBool,
-    largest: Mutex<Vec<Holding>>,
+    /// With the slow reader of the first.
+    largest: Mutex<(Vec<Holding>, Option<Holding>)>,
+    /// An account, and the user for whom most of it waits now.
+    slow_reader: Mutex<Option<(Holder, Holding)>>,
 }
 
 impl Pressure {
@@ -64,9 +67,15 @@ impl Pressure {
             largest.sort_unstable_by(|a, b| (Reverse(a.amount), &a.holder).cmp(&(Reverse(b.amount), &b.holder)));
             largest.truncate(NAMED_HOLDERS);
             largest.shrink_to_fit();
-            *self.notes.largest.lock() = largest;
+            let is_largest = |account: &Holder| largest.first().is_some_and(|first| first.holder == *account);
+            let slow_reader = self.notes.slow_reader.lock().clone().filter(|(account, _)| is_largest(account));
+            *self.notes.largest.lock() = (largest, slow_reader.map(|(_, reader)| reader));
         }
         self.notes.counts[kind as usize].fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn set_slow_reader(&self, slow_reader: Option<(Holder, Holding)>) {
+        *self.notes.slow_reader.lock() = slow_reader;
     }
 
     /// The events of `kind` so far.
@@ -90,6 +99,8 @@ pub struct PoolReport {
     pub counts: [u64; PressureKind::ALL.len()],
     /// The largest holders at a recent event, in descending order.
     pub largest: Vec<Holding>,
+    /// The user who had left most of the largest holder's responses unread. Its amount is an estimate.
+    pub slow_reader: Option<Holding>,
 }
 
 impl Pools {
@@ -102,9 +113,9 @@ impl Pools {
     pub fn report(&self) -> Vec<PoolReport> {
         let report = |(&name, (unit, pressure)): (&&'static str, &(PoolUnit, Pressure))| {
             let counts = PressureKind::ALL.map(|kind| pressure.count(kind));
-            let largest = pressure.notes.largest.lock().clone();
+            let (largest, slow_reader) = pressure.notes.largest.lock().clone();
             pressure.notes.is_current.store(false, Ordering::Relaxed);
-            PoolReport { name, unit: *unit, counts, largest }
+            PoolReport { name, unit: *unit, counts, largest, slow_reader }
         };
         self.by_name.lock().iter().map(report).collect()
     }

@@ -103,7 +103,8 @@ fn a_report_has_the_counts_and_the_three_largest_holders_at_an_event() {
     drop(shares);
     pool.note(PressureKind::Shortened);
     let largest = Vec::from([4, 3, 2].map(|uid| Holding { holder: stream(uid), amount: uid, address }));
-    assert_eq!(pools.report(), [PoolReport { name: "slots", unit: PoolUnit::Slots, counts: [1, 1, 0], largest }]);
+    let report = PoolReport { name: "slots", unit: PoolUnit::Slots, counts: [1, 1, 0], largest, slow_reader: None };
+    assert_eq!(pools.report(), [report]);
     pool.note(PressureKind::Evicted);
     assert_eq!(pools.report()[0].largest, []);
 }

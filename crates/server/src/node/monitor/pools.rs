@@ -21,7 +21,7 @@ pub(super) fn faults(node: NodeId, condition: &NodeCondition, holders: Holders) 
     let mut faults = Vec::new();
     if condition.is_memory_exhausted {
         let holder = holder(condition.shortages.iter().find(is_memory));
-        let remedy = "raise memory.budget_bytes, or add gateways";
+        let remedy = format!("check the clients that hold it before you raise memory.budget_bytes; {RUNBOOK}");
         faults.push(format!("the request memory of node {node} stays exhausted{holder}: {remedy}"));
     }
     for shortage in condition.shortages.iter().filter(|shortage| shortage.is_exhausted && !is_memory(shortage)) {

@@ -14,6 +14,10 @@ const LASTING_AFTER: Duration = Duration::from_secs(10);
 /// A shortage ends after this long without an event.
 const ENDED_AFTER: Duration = Duration::from_secs(3);
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
+/// The interval if the last line names another culprit.
+const CHANGE_LOG_INTERVAL: Duration = Duration::from_secs(10);
+/// A line leaves out the holders that have less than the largest divided by this.
+const NEGLIGIBLE_DIVISOR: u64 = 100;
 
 #[derive(Default)]
 pub(super) struct Shortages {
@@ -26,7 +30,9 @@ struct Watched {
     failures: Streak,
     /// The counts at the last line in the log.
     logged: [u64; PressureKind::ALL.len()],
-    next_log_at: Monotonic,
+    logged_at: Option<Monotonic>,
+    /// The largest holder and its slow reader in that line.
+    culprits: [Option<Holder>; 2],
 }
 
 /// A counter, and the times of the first and the last of its recent increases.
@@ -34,6 +40,7 @@ struct Watched {
 struct Streak {
     count: u64,
     span: Option<(Monotonic, Monotonic)>,
+    risen_at: Monotonic,
 }
 
 impl Streak {
@@ -42,6 +49,7 @@ impl Streak {
         self.span = self.span.filter(|(_, last)| now <= *last + ENDED_AFTER);
         if std::mem::replace(&mut self.count, count) != count {
             self.span = Some((self.span.map_or(now, |(first, _)| first), now));
+            self.risen_at = now;
         }
         self.span.is_some_and(|(first, last)| first + LASTING_AFTER <= last)
     }
@@ -50,10 +58,12 @@ impl Streak {
 impl Watched {
     /// The events that are not in the log yet, if a line is due.
     fn take_unlogged(&mut self, report: &PoolReport, now: Monotonic) -> Option<[u64; PressureKind::ALL.len()]> {
-        if report.counts == self.logged || now < self.next_log_at {
+        let culprits = [report.largest.first(), report.slow_reader.as_ref()].map(|one| Some(one?.holder.clone()));
+        let interval = if culprits == self.culprits { LOG_INTERVAL } else { CHANGE_LOG_INTERVAL };
+        if report.counts == self.logged || self.logged_at.is_some_and(|at| now < at + interval) {
             return None;
         }
-        self.next_log_at = now + LOG_INTERVAL;
+        (self.logged_at, self.culprits) = (Some(now), culprits);
         let before = std::mem::replace(&mut self.logged, report.counts);
         Some(std::array::from_fn(|kind| report.counts[kind] - before[kind]))
     }
@@ -69,20 +79,28 @@ impl Shortages {
             }
 
             let watched = self.pools.entry(report.name).or_default();
-            if let Some([shortened, rejected, evicted]) = watched.take_unlogged(report, now) {
-                let largest = report.largest.iter().map(|holding| describe(holding, report.unit, map));
-                let largest = Vec::from_iter(largest).join(", ");
-                tracing::warn!(pool = report.name, shortened, rejected, evicted, largest, "a shared pool is short");
-            }
-
             let is_exhausted = watched.failures.observe(failures(report), now);
             if watched.events.observe(report.counts.iter().sum(), now) {
-                let largest_holder = report.largest.first().map(|holding| name(&holding.holder, map));
+                let reader = report.slow_reader.as_ref().map(|reader| name(&reader.holder, map));
+                let reader = reader.map(|reader| format!(", which {reader} reads slowly")).unwrap_or_default();
+                let largest_holder = report.largest.first().map(|holding| name(&holding.holder, map) + &reader);
                 lasting.push(PoolShortage { pool: report.name.to_owned(), is_exhausted, largest_holder });
+            }
+            if let Some(counts) = watched.take_unlogged(report, now) {
+                log(report, counts, now.saturating_sub(watched.events.risen_at), map);
             }
         }
         lasting
     }
+}
+
+/// `age` is that of the last event, whose holders the report has.
+fn log(report: &PoolReport, [shortened, rejected, evicted]: [u64; 3], age: Duration, map: &ShardMap) {
+    let named = report.largest.iter().filter(|one| one.amount >= report.largest[0].amount / NEGLIGIBLE_DIVISOR);
+    let largest = Vec::from_iter(named.map(|holding| describe(holding, report.unit, map))).join(", ");
+    let slow_reader = report.slow_reader.as_ref().map(|reader| name(&reader.holder, map) + &origin(reader));
+    let (pool, seconds_ago) = (report.name, age.as_secs());
+    tracing::warn!(pool, seconds_ago, shortened, rejected, evicted, largest, slow_reader, "a shared pool is short");
 }
 
 /// The events that cost a client its request. Other pools evict what is idle.
@@ -101,8 +119,11 @@ fn describe(holding: &Holding, unit: PoolUnit, map: &ShardMap) -> String {
         PoolUnit::Slots => holding.amount.to_string(),
         PoolUnit::Calls => format!("{} calls", holding.amount),
     };
-    let address = holding.address.map(|address| format!(" from {address}")).unwrap_or_default();
-    format!("{} ({amount}{address})", name(&holding.holder, map))
+    format!("{} ({amount}{})", name(&holding.holder, map), origin(holding))
+}
+
+fn origin(holding: &Holding) -> String {
+    holding.address.map(|address| format!(" from {address}")).unwrap_or_default()
 }
 
 /// A user's name can come from a certificate, so it is escaped.
@@ -132,7 +153,7 @@ mod tests {
     fn report(name: &'static str, unit: PoolUnit, counts: [u64; 3]) -> PoolReport {
         let holding =
             Holding { holder: Holder::Claimed("a\nb".into()), amount: 3 << 19, address: Some([192, 0, 2, 7].into()) };
-        PoolReport { name, unit, counts, largest: vec![holding] }
+        PoolReport { name, unit, counts, largest: vec![holding], slow_reader: None }
     }
 
     /// The seconds at which the pool is short, each with whether it is exhausted. `at` gives its counts.
@@ -166,6 +187,17 @@ mod tests {
             Some((second, watched.take_unlogged(&report, Monotonic::from_secs(second))?[1]))
         };
         assert_eq!(Vec::from_iter((0..300).filter_map(line)), [(1, 1), (61, 60), (121, 9)]);
+    }
+
+    #[test]
+    fn a_new_largest_holder_is_logged_within_ten_seconds() {
+        let mut watched = Watched::default();
+        let is_logged = |second: &u64| {
+            let mut report = report("slots", PoolUnit::Slots, [0, *second, 0]);
+            report.largest[0].holder = Holder::User(second.min(&15).to_string().into());
+            watched.take_unlogged(&report, Monotonic::from_secs(*second)).is_some()
+        };
+        assert_eq!(Vec::from_iter((0..100).filter(is_logged)), [1, 11, 21, 81]);
     }
 
     #[test]
