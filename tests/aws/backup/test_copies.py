@@ -52,8 +52,8 @@ def a_copy_undoes_a_trim_and_either_stream_outlives_the_objects_of_the_other(sta
     assert read(api, kept) == records[kept]
 
     run = Commands(api)
-    run.output("backup", "create", backups, "--refer-to-tier")
-    run.output("backup", "restore", backups, "--stream", kept, "--as=again")
+    newest = run.json("backup", "create", backups, "--refer-to-tier")["id"]
+    run.output("backup", "restore", backups, "--id", newest, "--stream", kept, "--as=again")
     assert read(api, "again") == records[kept]
 
 
@@ -143,6 +143,9 @@ def a_copy_names_the_last_backup_before_a_shortened_retention_or_a_trim(start_no
         assert done.returncode == 0, done.stderr
         return done.stderr.decode()
 
+    def refusal():
+        return run.error("backup", "restore", backups, *AS_COPY)
+
     back_up()
     run.output("stream", "retention", "orders", "48h")
     before = back_up()
@@ -151,12 +154,13 @@ def a_copy_names_the_last_backup_before_a_shortened_retention_or_a_trim(start_no
     run.output("stream", "retention", "orders", "24h")
     back_up()
     last = back_up()
-    assert f"a shortened retention of orders: the last backup before it is --id {before}" in notes("shorter")
+    assert f"a shortened retention of orders: the last backup before it is --id {before}" in refusal()
     assert "from after" not in notes("chosen", "--id", last)
 
     run.output("stream", "trim", "orders", "--before=now", "--yes", "--no-wait")
     back_up()
-    assert f"a trim of orders: the last backup before it is --id {last}" in notes("trimmed")
+    assert f"a trim of orders: the last backup before it is --id {last}" in refusal()
+    assert "copy" not in _streams(api)
 
 
 @pytest.mark.parametrize("is_release", [False, True], ids=["level", "release"])

@@ -208,7 +208,9 @@ impl Job<'_> {
             self.warn_of_empty_backup(&manifest).await?;
         }
         if let Some(name) = &options.new_name {
-            self.warn_of_removed_records(&manifest, &state, options).await?;
+            if options.id.is_none() && target.pending().is_none() {
+                self.check_removed_records(&manifest, &state).await?;
+            }
             self.rename(&manifest, &mut state, name)?;
         }
 

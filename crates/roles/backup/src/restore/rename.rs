@@ -38,16 +38,9 @@ impl Job<'_> {
         Some(stream_of(uid, state.streams.get(&uid)?).ok()?.stream.name.to_string())
     }
 
-    /// Warns if the only stream of `state` was trimmed, or its retention period was shortened.
-    pub(super) async fn warn_of_removed_records(
-        &self,
-        manifest: &Manifest,
-        state: &State,
-        options: &RestoreOptions,
-    ) -> Result<(), BackupError> {
-        if options.id.is_some() {
-            return Ok(());
-        }
+    /// Fails if an earlier backup has records that a trim or a shortened retention has removed from the only stream of
+    /// `state`. Those are usually the purpose of a copy.
+    pub(super) async fn check_removed_records(&self, manifest: &Manifest, state: &State) -> Result<(), BackupError> {
         let (uid, image) = state.streams.first_key_value().expect("one stream is chosen");
         let source = stream_of(*uid, image)?;
         let name = &source.stream.name;
@@ -56,7 +49,7 @@ impl Job<'_> {
         let ids = self.repository.ids().await?;
         for id in ids.iter().rev().filter(|id| **id < manifest.id) {
             self.progress(|| format!("looking for more records of {name} in backup {id}"));
-            // The search has only a warning as its result, so it must not fail the restore.
+            // Damage in another backup must not fail this restore.
             let Ok(earlier) = self.repository.manifest(id).await else { continue };
             let Ok(earlier) = self.repository.state(&earlier).await else { continue };
             let earlier = earlier.streams.get(uid).and_then(|image| stream_of(*uid, image).ok());
@@ -66,14 +59,19 @@ impl Job<'_> {
             let earlier = Bounds::of(&earlier.stream);
             if bounds.keeps_less_than(&earlier) {
                 let change = if bounds.retention < earlier.retention { "shortened retention" } else { "trim" };
-                let remedy = format!("the last backup before it is --id {id}");
-                self.warn(format!("backup {} is from after a {change} of {name}: {remedy}", manifest.id));
-                return Ok(());
+                let newest = &manifest.id;
+                return failed(format!(
+                    "backup {newest} is from after a {change} of {name}: the last backup before it is --id {id}. \
+                     Add that to get the removed records, or --id {newest} for a copy without them"
+                ));
             }
         }
         if !bounds.cuts.is_empty() {
-            let remedy = "to get the trimmed records, choose an earlier backup with --id";
-            self.warn(format!("backup {} is from after a trim of {name}: {remedy}", manifest.id));
+            self.warn(format!(
+                "backup {} is from after a trim of {name}, and no readable backup here is from before it. The copy \
+                 lacks the trimmed records, although the backup's count of records can include them",
+                manifest.id
+            ));
         }
         Ok(())
     }

@@ -107,7 +107,10 @@ command_errors! {
             reason: String,
         },
         /// A chosen stream has the name of one in the cluster.
-        #[error("stream {name} exists, and a restore never overwrites one: choose another name with --as, or delete it")]
+        #[error(
+            "stream {name} exists, and a restore never overwrites one: choose another name with --as. Deleting the \
+             stream instead loses its records since the backup"
+        )]
         6 => Exists {
             name: StreamName,
         },
