@@ -76,7 +76,8 @@ const HINTS: &[(&[ErrorKind], Sign, &str)] = &[
     (
         &[Unavailable, UnknownOutcome],
         Sign::Code(None),
-        "check --endpoint or ANABRANCH_ENDPOINT, including http or https. `anabranch dev` starts a local node",
+        "check --endpoint or ANABRANCH_ENDPOINT, including http or https. A load balancer needs a ready node, and \
+         `anabranch dev` starts a local one",
     ),
     (
         &[Unavailable, UnknownOutcome, TimedOut],

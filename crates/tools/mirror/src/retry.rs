@@ -158,7 +158,8 @@ impl<'a> Retry<'a> {
 fn hint(endpoint: &Endpoint, error: &CallError) -> Option<String> {
     let side = endpoint.config.side;
     if ["Signature", "Client", "Token", "Denied"].iter().any(|word| error.code.contains(word)) {
-        let mut hint = format!("check --{side}-profile and --{side}-region");
+        let region = endpoint.config.client.region.escape_debug();
+        let mut hint = format!("check --{side}-profile and --{side}-region, which is now {region}");
         if let Ok(name) = std::env::var("AWS_PROFILE") {
             hint += &format!("; to use AWS_PROFILE, pass --{side}-profile {name}");
         }

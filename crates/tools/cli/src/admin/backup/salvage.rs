@@ -9,7 +9,8 @@ use std::path::PathBuf;
 
 const UNKNOWN: &str = "A survivor may have lagged, and cannot know by how much. Acknowledged records after the last one \
     of a shard that is not sealed may be lost, and so may later streams, shards and checkpoints. The last records may \
-    include some that were never acknowledged.";
+    include some that were never acknowledged. After a planned stop of all nodes, salvage each of them: the last \
+    salvage then has every acknowledged record.";
 
 pub(super) async fn open(
     job: &Job<'_>,
