@@ -3,7 +3,7 @@
 use crate::fakes::{Script, storing};
 use crate::net::{Node, pair_with, soon};
 use crate::remote::{read, records_of};
-use anabranch_cluster::{NodeError, PeerOptions, ReadRequest, StorageNode};
+use anabranch_cluster::{Cause, NodeError, PeerOptions, ReadRequest, StorageNode};
 use anabranch_runtime::MemoryBudget;
 use anabranch_types::{GroupId, NodeId};
 use futures::FutureExt;
@@ -46,7 +46,7 @@ async fn replies_of_several_pieces_arrive_whole_and_are_charged() {
     assert_eq!(memory.free_bytes(), MEMORY_BYTES);
 
     let busy = memory.charge(MEMORY_BYTES - 50_000).unwrap();
-    assert_eq!(remote.read(read()).await.err(), Some(NodeError::Unavailable(anabranch_cluster::Cause::NoMemory)));
+    assert!(matches!(remote.read(read()).await, Err(NodeError::Unavailable(Cause::NoMemory))));
     drop(busy);
     *script.read.lock() = Ok(records_of(&[10 << 20]));
     assert_eq!(remote.read(read()).await.unwrap().records.to_vec()[0].data.len(), 10 << 20);
