@@ -696,3 +696,22 @@ tests:
             exp_annotations:
               summary: Reader ledger (kcl) of stream refunds has 50m 0s left until it loses records.
               runbook: docs/operations/runbook.md#anabranchreaderlosingrecords
+
+  - name: a page lasts while the lag falls only because records expire, and a replay from the oldest record gets none
+    interval: 1m
+    input_series:
+      - series: anabranch_kcl_lag_seconds{job="anabranch", instance="a", stream="refunds", application="ledger"}
+        values: 0+60x125 6900x24 6840-120x20
+      - series: anabranch_kcl_lag_seconds{job="anabranch", instance="a", stream="refunds", application="replay"}
+        values: 0x100 7200-20x70
+      - series: anabranch_stream_retention_seconds{job="anabranch", instance="a", stream="refunds"}
+        values: 7200x170
+    alert_rule_test:
+      - alertname: AnabranchReaderLosingRecords
+        eval_time: 145m
+        exp_alerts:
+          - exp_labels: {job: anabranch, kind: kcl, reader: ledger, stream: refunds, severity: critical}
+            exp_annotations:
+              summary: Reader ledger (kcl) of stream refunds has 5m 0s left until it loses records.
+              runbook: docs/operations/runbook.md#anabranchreaderlosingrecords
+      - {alertname: AnabranchReaderLosingRecords, eval_time: 170m}

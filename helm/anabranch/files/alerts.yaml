@@ -530,8 +530,13 @@ groups:
           runbook: docs/operations/runbook.md#anabranchreaderlagging
 
       # It has used half of the retention period. A reader whose stream is unknown never pages.
+      # A lag also falls when its oldest record expires, so the page lasts while it exceeds 80 % of the retention period.
       - alert: AnabranchReaderLosingRecords
-        expr: anabranch:reader_time_left_seconds{job="anabranch"} < anabranch:reader_stalled_lag_seconds{job="anabranch"}
+        expr: >-
+          anabranch:reader_time_left_seconds{job="anabranch"} < anabranch:reader_stalled_lag_seconds{job="anabranch"}
+          or anabranch:reader_time_left_seconds{job="anabranch"} < anabranch:reader_lag_seconds{job="anabranch"} / 4
+            and on (job, namespace, stream, kind, reader)
+            ALERTS{job="anabranch", alertname="AnabranchReaderLosingRecords", alertstate="firing"}
         for: 5m
         labels: {severity: critical}
         annotations:
