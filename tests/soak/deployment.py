@@ -119,7 +119,7 @@ class Deployment:
 
 
 class Backups:
-    """`backup create --every`. It keeps one backup, so its location levels off with the retention."""
+    """`backup create --every`. It keeps one hourly backup beside the newest."""
 
     def __init__(self, deployment: Deployment) -> None:
         self.deployment = deployment

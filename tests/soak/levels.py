@@ -20,6 +20,9 @@ WINDOW_MINUTES = 20
 GROWTH_MAX = 0.1
 # In MiB or descriptors.
 SLACK = 8
+# The hourly backup keeps its expired records for an hour, so the location rises and falls too slowly for the windows.
+HOURLY = "backups"
+RETENTION_MINUTES = 60
 ESTABLISHED = "01"
 
 # The minute and the value of each sample, by the figure's name.
@@ -66,7 +69,7 @@ class Levels:
             yield f"log of {member.data.name}", log
             yield f"stores of {member.data.name}", _disk_mib(member.data) - log
         yield "tier", _disk_mib(self.deployment.tier)
-        yield "backups", _disk_mib(self.backups.location)
+        yield HOURLY, _disk_mib(self.backups.location)
 
 
 def windows(samples: Samples, minutes: float) -> dict[str, tuple[float, float]]:
@@ -87,8 +90,16 @@ def has_steady_part(minutes: float) -> bool:
 
 
 def growing(samples: Samples, minutes: float) -> list[str]:
-    means = windows(samples, minutes).items()
-    return [name for name, (early, late) in means if late > early * (1 + GROWTH_MAX) + SLACK]
+    pairs = windows(samples, minutes)
+    if HOURLY in samples:
+        pairs[HOURLY] = _full_and_pruned(samples[HOURLY], minutes)
+    return [name for name, (early, late) in pairs.items() if late > early * (1 + GROWTH_MAX) + SLACK]
+
+
+def _full_and_pruned(own: list[tuple[float, float]], minutes: float) -> tuple[float, float]:
+    """The size of one retention period, and the lowest size in the last hour of the steady part."""
+    full = max(value for minute, value in own if minute <= RETENTION_MINUTES)
+    return full, min(value for minute, value in own if minute >= max(STEADY_FROM_MINUTE, minutes - 60))
 
 
 def _descriptors(pid: int) -> int:
