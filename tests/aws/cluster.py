@@ -61,14 +61,23 @@ def wait_until(condition, what, seconds=PATIENCE_SECONDS):
         time.sleep(LOOK_EVERY_SECONDS)
 
 
+# A UDP socket of the same number keeps each recent port from every other caller, in all test processes.
+_reservations = []
+RESERVATIONS_MAX = 128
+
+
 def free_address():
     """A port of loopback that is free now."""
     for port in random.SystemRandom().sample(PORTS, 100):
-        with socket.socket() as listener:
+        with socket.socket() as listener, socket.socket(type=socket.SOCK_DGRAM) as reservation:
             try:
+                reservation.bind(("127.0.0.1", port))
                 listener.bind(("127.0.0.1", port))
             except OSError:
                 continue
+            _reservations.append(reservation.dup())
+            if len(_reservations) > RESERVATIONS_MAX:
+                _reservations.pop(0).close()
             return f"127.0.0.1:{port}"
     raise AssertionError("no port is free")
 
