@@ -184,7 +184,9 @@ def _read(cluster):
 
 def real_lines_survive_everything_at_random_moments(start_cluster):
     print(f"\n{LINES} lines, {LEADERS} leaders killed, {LOST} disks lost, all killed {ALL} times, seed {SEED}", flush=True)
-    cluster = start_cluster("--stream", f"{STREAM}:{SHARDS}")
+    cluster = start_cluster()
+    clients.kinesis(cluster.apis()[0]).create_stream(StreamName=STREAM, ShardCount=SHARDS)
+    clusters.wait_until(lambda: len(cluster.shard_groups(STREAM)) == SHARDS, "the stream's shards")
     assert len(set(cluster.shard_groups(STREAM).values())) > 1
     began = time.monotonic()
     writers = _send_everything(cluster, random.Random(SEED))

@@ -124,6 +124,7 @@ def all_shards_are_writable_once_slow_links_have_carried_a_burst(cluster, proxy)
     assert time.monotonic() < deadline
 
 
+@pytest.mark.alone
 @pytest.mark.parametrize("factor", [2, 10])
 def load_beyond_the_links_is_throttled_and_most_of_their_capacity_is_stored(cluster, proxy, factor):
     gateways = _gateways(cluster)

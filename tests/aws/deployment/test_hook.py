@@ -19,12 +19,15 @@ LAST = PODS[3]
 NEW_CONFIG = {"limits": "off"}
 # A node that is removed before it has polled its peers exits without a request.
 SETTLED_SECONDS = 12
+# Up to this level, the catalog cannot tell a scale-in from an operator's decommission.
+LEVEL_WITHOUT_SCALE_INS = 25
 
 
 class Release(Fleet):
     """An installed release with one record."""
 
-    def __init__(self, cluster, replicas):
+    def __init__(self, cluster, replicas, level):
+        self.level = level
         super().__init__(cluster, dict.fromkeys(PODS[:replicas], "gateway,metadata,storage"))
         self.values = OWN_SECRETS | {"replicas": replicas}
         self.keys = {"access-key": clients.ACCESS_KEY, "secret-key": clients.SECRET_KEY}
@@ -33,6 +36,13 @@ class Release(Fleet):
         clients.kinesis(self.api).create_stream(StreamName=STREAM, ShardCount=1)
         self.records = [_put(self.api)]
         self.check_healthy()
+
+    def configure(self, name, roles):
+        """With a level, the first pod has the directory of such a version, so the cluster is in an upgrade."""
+        pod = super().configure(name, roles)
+        if self.level and name == PODS[0]:
+            nodes.Node(pod.data, f"--feature-level={self.level}", f"--peer-listen={self.peers[name]}").start().stop()
+        return pod
 
     @contextlib.contextmanager
     def start_hook(self, binary=None, **changes):
@@ -97,10 +107,10 @@ class Release(Fleet):
 def install(tmp_path):
     cluster = clusters.Cluster(tmp_path)
 
-    def start(replicas, binary=None):
+    def start(replicas, binary=None, level=None):
         with pytest.MonkeyPatch.context() as patch:
             patch.setenv("ANABRANCH_BIN", binary or nodes.binary())
-            return Release(cluster, replicas)
+            return Release(cluster, replicas, level)
 
     yield start
     print(*cluster.last_lines(60), sep="\n")
@@ -203,7 +213,7 @@ def a_rollback_restarts_a_removed_pod_unless_an_operator_removed_it(install):
 
 
 def a_scale_in_is_reversible_before_an_upgrade_is_finished(install):
-    release = install(4, _last_release())
+    release = install(4, level=LEVEL_WITHOUT_SCALE_INS)
     release.stall_decommission()
     with release.start_hook(replicas=3) as hook:
         release.wait_for_state("decommissioning")
@@ -217,9 +227,6 @@ def a_scale_in_is_reversible_before_an_upgrade_is_finished(install):
 
     release.start(PODS[2])
     release.wait_ready()
-    release.nodes[LAST].stop()
-    release.nodes[LAST].start_command[0] = nodes.binary()
-    release.start(LAST)
     release.check_rollback_of_finished_scale_in()
 
 

@@ -150,7 +150,8 @@ def a_put_without_a_partition_key_is_invalid_too(time, node):
 
 def a_stream_is_named_if_its_calls_succeed_and_the_records_of_one_shard_fail(time, cluster, tmp_path):
     places = [Place(name, tmp_path / name, environment=time.environment) for name in "ab"]
-    first = cluster.add("--stream=orders:16", first=True, place=places[0])
+    # With limits, one group would carry all these shards.
+    first = cluster.add("--no-limits", "--stream=orders:16", first=True, place=places[0])
     second = cluster.add(place=places[1])
     group, _ = set(cluster.shard_groups("orders").values())
     commands = Commands(first.api, **time.environment)

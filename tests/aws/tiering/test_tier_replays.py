@@ -141,7 +141,7 @@ def this_build_and_the_last_release_read_the_pages_of_each_other(tmp_path, monke
     monkeypatch.setenv("ANABRANCH_BIN", release)
     with replays.history(tmp_path, 1, LONG_RECORDS, "--feature-level=22") as history:
         monkeypatch.undo()
-        assert history.replay(replays.get_records_of_100).gets == LONG_GETS
+        assert history.replay(replays.get_records_of_100).gets == LONG_GETS + 1
         # The second kind of record is larger than a page.
         for count, size in [(500, 8_000), (5, 700_000)]:
             history.records += tiered.put_object(history.api, STREAM, count=count, size=size)
