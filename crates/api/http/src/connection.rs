@@ -5,6 +5,7 @@
 mod activity;
 mod batching;
 mod last_signer;
+mod late_streams;
 mod lifetime;
 mod listener;
 mod malformed;

@@ -4,6 +4,7 @@
 //! other state, so it leaves hyper until its next request begins.
 
 use super::Requests;
+use super::late_streams::LateStreamFilter;
 use super::slots::Buffers;
 use crate::options::HttpOptions;
 use bytes::Bytes;
@@ -79,8 +80,8 @@ async fn read_more(io: &mut impl SharedIo, unread: &mut Vec<u8>, shutdown: &Canc
 }
 
 /// `io`, with the bytes that were already read from it in front.
-fn rewound(io: impl SharedIo, unread: Vec<u8>) -> TokioIo<impl AsyncRead + AsyncWrite + Unpin + Send + 'static> {
-    TokioIo::new(tokio::io::join(AsyncReadExt::chain(Cursor::new(Bytes::from(unread)), io.clone()), io))
+fn rewound(io: impl SharedIo, unread: Vec<u8>) -> impl AsyncRead + Unpin + Send + 'static {
+    AsyncReadExt::chain(Cursor::new(Bytes::from(unread)), io)
 }
 
 /// Returns `None` when the connection has ended. Once it is unused, returns what has arrived of the next request.
@@ -91,11 +92,12 @@ async fn serve_http1(
     shutdown: &CancellationToken,
 ) -> hyper::Result<Option<Vec<u8>>> {
     requests.state.slot.set_buffers(Buffers::Http1);
+    let io = TokioIo::new(tokio::io::join(rewound(io.clone(), unread), io));
     let mut connection = http1::Builder::new()
         .header_read_timeout(None)
         .max_buf_size(READ_BUFFER_BYTES)
         .auto_date_header(false)
-        .serve_connection(rewound(io, unread), service_fn(|request| requests.respond(request)));
+        .serve_connection(io, service_fn(|request| requests.respond(request)));
     tokio::select! {
         biased;
         () = shutdown.cancelled() => {}
@@ -114,7 +116,8 @@ async fn serve_http2(
 ) -> hyper::Result<()> {
     requests.state.slot.set_buffers(Buffers::Http2);
     let service = service_fn(|request| requests.respond(request));
-    let mut connection = http2_builder(&requests.server.options).serve_connection(rewound(io, unread), service);
+    let io = TokioIo::new(tokio::io::join(LateStreamFilter::new(rewound(io.clone(), unread), PREFACE.len()), io));
+    let mut connection = http2_builder(&requests.server.options).serve_connection(io, service);
     tokio::select! {
         biased;
         () = shutdown.cancelled() => {}

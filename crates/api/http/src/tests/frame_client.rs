@@ -49,7 +49,11 @@ impl FrameClient {
 
     /// Lets the server send `bytes` more of the last response.
     pub(super) async fn widen_window(&mut self, bytes: usize) {
-        for stream in [0, self.last_stream()] {
+        self.widen_window_of(self.last_stream(), bytes).await;
+    }
+
+    pub(super) async fn widen_window_of(&mut self, stream: u32, bytes: usize) {
+        for stream in [0, stream] {
             self.send(WINDOW_UPDATE, 0, stream, &(bytes as u32).to_be_bytes()).await;
         }
     }

@@ -166,3 +166,19 @@ async fn a_client_that_falls_idle_after_goaway_is_closed_a_second_after_its_resp
     served.client.get("/100").await;
     assert_eq!(served.seconds_until_closed().await, 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_window_update_of_a_call_after_the_final_goaway_fails_no_other_call() {
+    let mut served = Served::new(1 << 20).await;
+    served.client.get(&format!("/{}", WINDOW_BYTES + 100)).await;
+    sleep(Duration::from_secs(1)).await;
+    served.stop();
+    for _ in 0..2 {
+        while served.client.next().await.expect("a frame").kind != GOAWAY {}
+    }
+
+    served.client.get("/1").await;
+    served.client.widen_window(5).await;
+    served.client.widen_window_of(1, 100).await;
+    assert_eq!(served.client.response().await, Some(100));
+}
