@@ -1,4 +1,4 @@
-//! The records that a consumer group or KCL application has lost. The response is newer than [`proto`](crate::proto).
+//! The records that a consumer group or KCL application may have lost. The response is newer than [`proto`](crate::proto).
 
 use crate::{Client, Connection, Error, group_ref, latest};
 use anabranch_proto::latest::DescribeConsumerGroupRequest;
