@@ -154,6 +154,43 @@ def an_owner_that_comes_back_in_its_grace_period_ends_the_adoption_and_loses_not
     run.output("health", "--wait", "--timeout=30s")
 
 
+def _discard_all(api, records):
+    Commands(api).output("stream", "trim", "orders", "--before-sequence-number", max(records.values()), "--yes")
+    clients.kinesis(api).delete_stream(StreamName="other")
+
+
+def an_owner_that_comes_back_deletes_nothing_until_an_operator_removes_the_note_of_its_heir(start, tier, backups):
+    source, control = (start("--stream=orders:1", "--stream=other:1") for _ in range(2))
+    orders = put_object(source.api, "orders") | put_object(source.api, "orders")
+    others = put_object(source.api, "other")
+    _back_up(source.api, backups)
+    source.kill()
+    heir = start()
+    Commands(heir.api).output("backup", "restore", backups)
+    [adopted] = Commands(heir.api).json("backup", "adopt-tier")["adopted_clusters"]
+
+    # The second start finds a note that the first has rejected.
+    source.restart()
+    wait_until(lambda: (tier / adopted / "heir").read_text() == "rejected", "the rejection")
+    source.kill()
+    run = Commands(source.restart().api)
+    _discard_all(source.api, orders)
+    control.kill()
+    later_orders = put_object(control.restart().api, "orders")
+    later = later_orders | put_object(control.api, "other")
+    _discard_all(control.api, later_orders)
+    wait_until(lambda: len(in_tier(tier, later)) == 1, "the same deletions by a cluster that began later")
+    assert in_tier(tier, orders | others) == orders | others
+    assert (read(heir.api, "orders"), read(heir.api, "other")) == (orders, others)
+    health = run.run("health")
+    assert health.returncode != 0 and f"delete the object {adopted}/heir".encode() in health.stdout
+
+    heir.stop()
+    (tier / adopted / "heir").unlink()
+    wait_until(lambda: len(in_tier(tier, orders | others)) == 1, "the postponed deletions")
+    run.output("health", "--wait", "--timeout=30s")
+
+
 @pytest.mark.parametrize("grace", ["1h", "1s"], ids=["ahead", "passed"])
 def a_backup_of_borrowed_objects_has_no_later_deadline_than_their_owner(start, backups, grace):
     source = start("--stream=orders:1", grace=grace).api

@@ -3,6 +3,8 @@
 //! An operator makes it write a *claim* there. Every running cluster that uses the folder rejects that claim. If it stays, the
 //! claimant becomes the *heir*. The owner may only have been unable to reach the store, so it has its grace period to reject
 //! that note too. The heir keeps a *receipt* in its own folder, which shows it later that its adoption has ended.
+//!
+//! The heir may still read the objects then. So the owner deletes nothing while its folder has that note, rejected or not.
 
 use super::extension::REQUESTS_AT_ONCE;
 use super::status::Activity;
@@ -37,6 +39,7 @@ enum Note {
 #[derive(PartialEq, Eq)]
 enum Writer {
     Nobody,
+    Rejecter,
     Other,
     Own(Timestamp),
 }
@@ -46,7 +49,7 @@ fn claim_outcome(writer: &Writer, waited: Duration) -> Adoption {
     match writer {
         Writer::Own(_) if waited >= CLAIM_WAIT => Adoption::Done,
         Writer::Own(_) => Adoption::Pending,
-        Writer::Nobody | Writer::Other => Adoption::InUse,
+        Writer::Nobody | Writer::Rejecter | Writer::Other => Adoption::InUse,
     }
 }
 
@@ -74,11 +77,23 @@ impl Note {
     }
 
     async fn writer(self, objects: &TierObjects, folder: ClusterId) -> Result<Writer, StoreError> {
-        let Some(text) = read_text(objects, &self.key(folder)).await?.filter(|text| text != REJECTED) else {
-            return Ok(Writer::Nobody);
-        };
+        let Some(text) = read_text(objects, &self.key(folder)).await? else { return Ok(Writer::Nobody) };
+        if text == REJECTED {
+            return Ok(Writer::Rejecter);
+        }
         let time = text.strip_prefix(&format!("{} ", objects.cluster)).and_then(|millis| millis.parse().ok());
         Ok(time.map_or(Writer::Other, |millis| Writer::Own(Timestamp::from_millis(millis))))
+    }
+
+    /// Returns whether the note exists.
+    async fn reject_others(self, objects: &TierObjects, folder: ClusterId) -> Result<bool, StoreError> {
+        let writer = self.writer(objects, folder).await?;
+        if writer == Writer::Other {
+            let key = self.key(folder);
+            tracing::warn!(key, "rejecting another cluster's adoption of objects that this one uses");
+            objects.put(&key, REJECTED.into()).await?;
+        }
+        Ok(writer != Writer::Nobody)
     }
 
     async fn write(self, objects: &TierObjects, folder: ClusterId, time: Timestamp) -> Result<(), StoreError> {
@@ -115,7 +130,7 @@ pub(super) async fn run(hosting: &Hosting, tier: &Tier) {
     let mut published = None;
     loop {
         let view = hosting.view.load();
-        let checked = check(&tier.objects, &view.map).await;
+        let checked = check(tier, &view.map).await;
         let mut failure = checked.as_ref().err().cloned();
         *tier.adoptions.adopted.lock() = checked.unwrap_or_default();
         if failure.is_none() {
@@ -138,15 +153,32 @@ pub(super) async fn run(hosting: &Hosting, tier: &Tier) {
     }
 }
 
+/// Rejects the adoption of this cluster's folder, and permits deletions for as long as it cannot have an heir.
+async fn guard_own_folder(Tier { objects, status, env, .. }: &Tier) -> Result<(), StoreError> {
+    // An adoption that these reads miss has its whole wait ahead. The claim comes first, because it is deleted last.
+    let earliest_adoption = env.clock.monotonic() + CLAIM_WAIT;
+    Note::Claim.reject_others(objects, objects.cluster).await?;
+    let has_heir = Note::Heir.reject_others(objects, objects.cluster).await?;
+    status.set_unadopted_until((!has_heir).then_some(earliest_adoption));
+
+    let failure = has_heir.then(|| {
+        format!(
+            "another cluster was restored from this one and has adopted its objects, so this one deletes none. If that \
+             cluster replaces this one, keep clients away from this one, and stop it. If that cluster is gone for good, \
+             delete the object {} in the tier",
+            Note::Heir.key(objects.cluster)
+        )
+    });
+    status.set(Activity::Heir, failure);
+    Ok(())
+}
+
 /// Rejects the notes of others that endanger this cluster's records. Returns the clusters that it has adopted.
-async fn check(objects: &TierObjects, map: &ShardMap) -> Result<BTreeMap<ClusterId, Timestamp>, StoreError> {
-    let claims = lenders(map).into_iter().chain([objects.cluster]).map(|folder| (Note::Claim, folder));
-    for (note, folder) in Vec::from_iter(claims.chain([(Note::Heir, objects.cluster)])) {
-        if note.writer(objects, folder).await? == Writer::Other {
-            let key = note.key(folder);
-            tracing::warn!(key, "rejecting another cluster's adoption of objects that this one uses");
-            objects.put(&key, REJECTED.into()).await?;
-        }
+async fn check(tier: &Tier, map: &ShardMap) -> Result<BTreeMap<ClusterId, Timestamp>, StoreError> {
+    let objects = &tier.objects;
+    guard_own_folder(tier).await?;
+    for lender in lenders(map) {
+        Note::Claim.reject_others(objects, lender).await?;
     }
     let mut adopted = BTreeMap::new();
     for cluster in candidates(map) {
@@ -213,9 +245,9 @@ impl Tier {
         let until = self.lent_until(map, owner).await;
         let when = until.map_or("at any time".to_owned(), |time| format!("from {} on", time.to_rfc3339()));
         Ok(Some(format!(
-            "the adoption of the objects of cluster {owner} has ended, so that cluster has returned with write access. It \
-             may delete objects that this one reads {when}. Stop it, revoke its write access, and run `anabranch backup \
-             adopt-tier` again"
+            "the adoption of the objects of cluster {owner} has ended, so that cluster has returned with write access. \
+             Those objects no longer expire. If that cluster is older than version 0.5.0, it may delete objects that this \
+             one reads {when}. Stop it, revoke its write access, and run `anabranch backup adopt-tier` again"
         )))
     }
 

@@ -24,6 +24,7 @@ const STALLED_FOR: Duration = Duration::from_secs(30);
 pub(super) enum Activity {
     Probe,
     Presence,
+    Heir,
     Extension(GroupId),
     Upload(GroupId),
     Release(GroupId),
@@ -55,6 +56,8 @@ pub(super) struct Status {
     presence: Mutex<Presence>,
     /// The cluster's nodes that are a copy, or may be one.
     suspects: Mutex<BTreeMap<NodeId, TierAccess>>,
+    /// Until then, no other cluster can have adopted the objects of this one.
+    unadopted_until: Mutex<Option<Monotonic>>,
     failures: Mutex<BTreeMap<Activity, Failure>>,
     /// The latest range of each shard.
     unreadable: Mutex<BTreeMap<ShardKey, (Range<Counter>, Failure)>>,
@@ -65,8 +68,8 @@ pub(super) struct Status {
 
 impl Status {
     pub fn new(env: Env) -> Self {
-        let (is_confirmed, presence, suspects, failures, unreadable, stalled) = Default::default();
-        Status { is_confirmed, presence, suspects, failures, unreadable, stalled, env }
+        let (is_confirmed, presence, suspects, unadopted_until, failures, unreadable, stalled) = Default::default();
+        Status { is_confirmed, presence, suspects, unadopted_until, failures, unreadable, stalled, env }
     }
 
     fn now(&self) -> Monotonic {
@@ -86,6 +89,10 @@ impl Status {
         *self.presence.lock() = presence;
     }
 
+    pub fn set_unadopted_until(&self, time: Option<Monotonic>) {
+        *self.unadopted_until.lock() = time;
+    }
+
     /// An upload replaces no other records, so it need not wait for a proof.
     pub fn may_write(&self) -> bool {
         self.is_confirmed() && *self.presence.lock() != Presence::Contested
@@ -93,7 +100,8 @@ impl Status {
 
     /// This node may be alone only because its original is down, so every node's result counts.
     pub fn may_delete(&self) -> bool {
-        self.is_confirmed() && *self.presence.lock() == Presence::Alone && self.suspects.lock().is_empty()
+        let is_alone = *self.presence.lock() == Presence::Alone && self.suspects.lock().is_empty();
+        self.is_confirmed() && is_alone && self.unadopted_until.lock().is_some_and(|time| self.now() < time)
     }
 
     pub fn access(&self) -> TierAccess {

@@ -26,7 +26,8 @@ pub(super) fn remaining(restored: &Restored, options: &RestoreOptions, args: &Ba
     );
     if restored.borrowed_until.is_some() {
         text += &format!(
-            "3. Revoke the old cluster's write access to the tier and the backups. Only then adopt its objects:\n   \
+            "3. Revoke the old cluster's write access to the tier and the backups, or keep it stopped. Then adopt \
+             its objects, so that it deletes none if it returns:\n   \
              anabranch backup adopt-tier {cluster}\n"
         );
     }
