@@ -49,7 +49,8 @@ def a_backup_holds_only_local_records_and_says_how_long_the_tier_keeps_the_other
     assert created["tier"]["kept_until"].encode() in Commands(source).output("backup", "ls", backups)
 
     api = start(grace="2d").api
-    assert b"adopt-tier" in Commands(api).output("backup", "restore", backups)
+    printed = Commands(api).output("backup", "restore", backups).decode()
+    assert "adopt-tier" in printed and f"began at {created['created']}" in printed
     assert read(api, "orders") == records
     assert tiered.storage(api, "orders")["tier"]["has_borrowed_objects"]
     whole = Commands(source).json("backup", "create", backups)
@@ -151,7 +152,36 @@ def an_owner_that_comes_back_in_its_grace_period_ends_the_adoption_and_loses_not
     wait_until(lambda: warning.encode() in run.run("health").stdout, "the warning after a restart")
     source.stop()
     run.output("backup", "adopt-tier")
-    run.output("health", "--wait", "--timeout=30s")
+    run.output("health")
+
+
+@pytest.mark.parametrize("has_own_objects", [False, True], ids=["only-adopted", "own-objects"])
+def a_replaced_cluster_cannot_take_objects_back_from_its_stopped_successor(start, tier, backups, has_own_objects):
+    def replace(node):
+        _back_up(node.api, backups)
+        node.kill()
+        heir = start()
+        Commands(heir.api).output("backup", "restore", backups)
+        Commands(heir.api).output("backup", "adopt-tier")
+        return heir
+
+    first = start("--stream=orders:1")
+    put_object(first.api, "orders")
+    second = replace(first)
+    if has_own_objects:
+        put_object(second.api, "orders")
+    replace(second).stop()
+
+    run = Commands(second.restart().api)
+    wait_until(lambda: b"another cluster has adopted" in run.run("health").stdout, "the warning")
+    notes = {path: path.read_text() for path in tier.glob("*/heir")}
+    assert "If that cluster replaces this one" in run.error("backup", "adopt-tier")
+    assert {path: path.read_text() for path in tier.glob("*/heir")} == notes
+
+    for path in notes:
+        path.unlink()
+    run.output("backup", "adopt-tier")
+    run.output("health")
 
 
 def _discard_all(api, records):
@@ -288,7 +318,7 @@ def objects_that_the_source_has_deleted_since_are_a_gap(start, start_node, tier,
     run = Commands(source)
     parts = [put_object(source, "orders") for _ in range(5)]
     local = _with_local_records(source, {})
-    _back_up(source, backups)
+    deadline = _back_up(source, backups)["tier"]["kept_until"]
     run.output("backup", "verify", backups, "--tier", tier)
     run.output("stream", "trim", "orders", "--before-sequence-number", min(parts[3].values()), "--yes")
     wait_until(lambda: len(tiered.objects(tier)) == 2, "the deletion")
@@ -299,7 +329,8 @@ def objects_that_the_source_has_deleted_since_are_a_gap(start, start_node, tier,
         (start().api, "lacks the records", parts[3] | parts[4]),
         (start_node().api, "has none", {}),
     ]:
-        assert cause in Commands(api).error("backup", "restore", backups)
+        error = Commands(api).error("backup", "restore", backups)
+        assert cause in error and f"only until {deadline}" in error
         assert not clients.kinesis(api).list_streams()["StreamNames"]
         done = Commands(api).run("backup", "restore", backups, "--allow-gaps", "--output=json")
         [gap] = json.loads(done.stdout)["missing"]

@@ -24,7 +24,7 @@ pub struct Adopted {
 /// Adopts the objects of every cluster from which this one has borrowed.
 ///
 /// # Errors
-/// [`BackupError`], also if a running cluster uses their objects.
+/// [`BackupError`], also if a running cluster uses their objects, or if this one has a successor.
 pub fn adopt_tier<'a>(
     node: &'a dyn Node,
     env: &'a Env,
@@ -32,12 +32,16 @@ pub fn adopt_tier<'a>(
 ) -> LocalBoxFuture<'a, Result<Adopted, BackupError>> {
     Box::pin(async move {
         loop {
-            let (states, folders) = match node.query::<Vec<(u128, Adoption)>>(Call::AdoptTier, &[]).await {
+            let (states, payload) = match node.query::<Vec<(u128, Adoption)>>(Call::AdoptTier, &[]).await {
                 Err(BackupError::UnknownCall(_)) => return Ok(Adopted::default()),
                 reply => reply?,
             };
             let first = |wanted| states.iter().find(|(_, state)| *state == wanted).map(|(id, _)| ClusterId(*id));
+            let (lines, _) = unpack::<Vec<String>>(&payload).unwrap_or_default();
             if let Some(cluster) = first(Adoption::InUse) {
+                if let Some(reason) = lines.first() {
+                    return failed(reason.clone());
+                }
                 return failed(format!(
                     "cluster {cluster}, or another one that was restored from it, is running and uses its objects: \
                      stop that cluster if this one replaces it, and run the command again"
@@ -45,8 +49,7 @@ pub fn adopt_tier<'a>(
             }
             let Some(cluster) = first(Adoption::Pending) else {
                 let adopted_clusters = states.iter().map(|(id, _)| ClusterId(*id).to_string()).collect();
-                let (abandoned_folders, _) = unpack::<Vec<String>>(&folders).unwrap_or_default();
-                return Ok(Adopted { adopted_clusters, abandoned_folders });
+                return Ok(Adopted { adopted_clusters, abandoned_folders: lines });
             };
             report(&format!("waiting to see whether a running cluster uses the objects of cluster {cluster}"));
             env.sleep(POLL_INTERVAL).await;

@@ -16,7 +16,7 @@ use anabranch_cluster::pack;
 use anabranch_s3::{S3Options, open_tier};
 use anabranch_shard::{Target, counter_after};
 use anabranch_storage::TierObjects;
-use anabranch_types::{ClusterId, Counter, ShardId, StreamUid};
+use anabranch_types::{ClusterId, Counter, ShardId, StreamUid, Timestamp};
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
 use futures::{StreamExt, TryFutureExt, TryStreamExt};
@@ -46,7 +46,7 @@ impl Surviving {
     }
 
     /// Fails if records are gone, unless gaps are allowed.
-    fn check(&self, manifest: &Manifest, options: &RestoreOptions) -> Result<(), BackupError> {
+    fn check(&self, manifest: &Manifest, options: &RestoreOptions, now: Timestamp) -> Result<(), BackupError> {
         if self.missing.is_empty() || options.allow_gaps {
             return Ok(());
         }
@@ -58,11 +58,20 @@ impl Surviving {
         let lines = self.missing.iter().map(|MissingRange { stream, shard_id, from, until }| {
             format!("\n  {shard_id} of {stream} between {from} and {until}")
         });
+        let references = manifest.streams.values().flat_map(|records| records.tier.values());
+        let deadline = references.map(|reference| reference.kept_until).min().filter(|time| *time <= now);
+        let deadline = deadline.map(|time| {
+            format!(
+                ". The tier kept the backup's trimmed, expired and deleted records only until {}",
+                time.to_rfc3339()
+            )
+        });
         failed(format!(
             "backup {} refers to the tier of cluster {}, but {cause}, choose another backup with --id, or \
-             pass --allow-gaps to restore all other records{}",
+             pass --allow-gaps to restore all other records{}{}",
             manifest.id,
             ClusterId(manifest.cluster),
+            deadline.unwrap_or_default(),
             lines.collect::<String>()
         ))
     }
@@ -150,7 +159,7 @@ impl ReferenceImport<'_> {
             }
         }
         copied.shards = found.shards;
-        copied.check(manifest, options).map(|()| copied)
+        copied.check(manifest, options, job.env.clock.wall()).map(|()| copied)
     }
 
     async fn borrow(&self) -> Result<Surviving, BackupError> {
@@ -254,7 +263,7 @@ impl Job<'_> {
         options: &RestoreOptions,
     ) -> Result<Surviving, BackupError> {
         let surviving = self.surviving(tier, backup, options.retention_min).await?;
-        surviving.check(backup.0, options).map(|()| surviving)
+        surviving.check(backup.0, options, self.env.clock.wall()).map(|()| surviving)
     }
 
     fn warn_of_expiry(&self, stream: &StreamMap, records: &Records, retention_min: Duration) {

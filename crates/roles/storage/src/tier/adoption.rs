@@ -24,6 +24,8 @@ use std::time::Duration;
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Each node of a running cluster checks several times within this.
 const CLAIM_WAIT: Duration = Duration::from_secs(30);
+/// An adoption counts as pending for so long after its note, so that every node has seen it when the command ends.
+const NOTICE_WAIT: Duration = CHECK_INTERVAL.saturating_add(Duration::from_secs(3));
 /// Replaces a note. Unlike a deletion, that needs no other permission than an upload.
 const REJECTED: &str = "rejected";
 const NOTE_BYTES_MAX: u64 = 64;
@@ -105,8 +107,8 @@ impl Note {
 pub(super) struct Adoptions {
     /// The clusters that named this one as their heir at the last check, with the time of each note.
     adopted: Mutex<BTreeMap<ClusterId, Timestamp>>,
-    /// The time of each claim that this node has written.
-    claims: Mutex<BTreeMap<ClusterId, Monotonic>>,
+    /// When this node wrote the latest note of each pending adoption.
+    pending: Mutex<BTreeMap<ClusterId, Monotonic>>,
     /// The grace periods of the clusters whose objects this one has borrowed.
     graces: Mutex<BTreeMap<ClusterId, Duration>>,
 }
@@ -130,9 +132,14 @@ pub(super) async fn run(hosting: &Hosting, tier: &Tier) {
     let mut published = None;
     loop {
         let view = hosting.view.load();
-        let checked = check(tier, &view.map).await;
-        let mut failure = checked.as_ref().err().cloned();
+        let guarded = guard_own_folder(tier).await;
+        let checked = check_borrowed(&tier.objects, &view.map).await;
+        let mut failure = guarded.as_ref().err().or(checked.as_ref().err()).cloned();
+        // In this order, a process that was paused deletes nothing in a folder that it has lost meanwhile.
         *tier.adoptions.adopted.lock() = checked.unwrap_or_default();
+        if let Ok(time) = guarded {
+            tier.status.set_unadopted_until(time);
+        }
         if failure.is_none() {
             match tier.ended_adoption(&view.map).await {
                 Ok(ended) => tier.status.set(Activity::EndedAdoption, ended),
@@ -153,30 +160,42 @@ pub(super) async fn run(hosting: &Hosting, tier: &Tier) {
     }
 }
 
-/// Rejects the adoption of this cluster's folder, and permits deletions for as long as it cannot have an heir.
-async fn guard_own_folder(Tier { objects, status, env, .. }: &Tier) -> Result<(), StoreError> {
+/// Rejects the adoption of this cluster's folder. Returns the time until which it cannot have an heir, if it has none.
+async fn guard_own_folder(Tier { objects, status, env, .. }: &Tier) -> Result<Option<Monotonic>, StoreError> {
     // An adoption that these reads miss has its whole wait ahead. The claim comes first, because it is deleted last.
     let earliest_adoption = env.clock.monotonic() + CLAIM_WAIT;
     Note::Claim.reject_others(objects, objects.cluster).await?;
     let has_heir = Note::Heir.reject_others(objects, objects.cluster).await?;
-    status.set_unadopted_until((!has_heir).then_some(earliest_adoption));
-
-    let failure = has_heir.then(|| {
-        format!(
-            "another cluster was restored from this one and has adopted its objects, so this one deletes none. If that \
-             cluster replaces this one, keep clients away from this one, and stop it. If that cluster is gone for good, \
-             delete the object {} in the tier",
-            Note::Heir.key(objects.cluster)
-        )
-    });
-    status.set(Activity::Heir, failure);
-    Ok(())
+    status.set(Activity::Heir, has_heir.then(|| describe_successor(objects, objects.cluster)));
+    Ok((!has_heir).then_some(earliest_adoption))
 }
 
-/// Rejects the notes of others that endanger this cluster's records. Returns the clusters that it has adopted.
-async fn check(tier: &Tier, map: &ShardMap) -> Result<BTreeMap<ClusterId, Timestamp>, StoreError> {
-    let objects = &tier.objects;
-    guard_own_folder(tier).await?;
+/// For a `folder` that this cluster has owned.
+fn describe_successor(objects: &TierObjects, folder: ClusterId) -> String {
+    let (taken, again) = if folder == objects.cluster {
+        ("this cluster's objects, so this one deletes none".to_owned(), "")
+    } else {
+        (format!("the objects of cluster {folder} after this one"), "run `anabranch backup adopt-tier`, ")
+    };
+    format!(
+        "another cluster has adopted {taken}. If that cluster replaces this one, keep clients away from this one, and \
+         stop it. If that cluster is gone for good, delete the object {} in the tier, {again}and find what it has \
+         deleted with `anabranch tier verify`",
+        Note::Heir.key(folder)
+    )
+}
+
+/// The writer of the heir's note in `folder`, if this cluster has ever adopted that.
+async fn heir_of_adopted(objects: &TierObjects, folder: ClusterId) -> Result<Option<Writer>, StoreError> {
+    // The receipt is read first, because it is written last.
+    if read_text(objects, &receipt_key(objects, folder)).await?.is_none() {
+        return Ok(None);
+    }
+    Note::Heir.writer(objects, folder).await.map(Some)
+}
+
+/// Rejects the claims of others to the folders that this cluster reads. Returns the clusters that it has adopted.
+async fn check_borrowed(objects: &TierObjects, map: &ShardMap) -> Result<BTreeMap<ClusterId, Timestamp>, StoreError> {
     for lender in lenders(map) {
         Note::Claim.reject_others(objects, lender).await?;
     }
@@ -231,11 +250,11 @@ impl Tier {
     async fn ended_adoption(&self, map: &ShardMap) -> Result<Option<String>, StoreError> {
         let mut ended = None;
         for owner in self.unadopted(lenders(map)) {
-            // The receipt is read first, because it is written last.
-            let has_receipt = read_text(&self.objects, &receipt_key(&self.objects, owner)).await?.is_some();
-            if has_receipt && !matches!(Note::Heir.writer(&self.objects, owner).await?, Writer::Own(_)) {
+            match heir_of_adopted(&self.objects, owner).await? {
+                Some(Writer::Other) => return Ok(Some(describe_successor(&self.objects, owner))),
+                Some(Writer::Rejecter) => ended = ended.or(Some(owner)),
                 // An operator may have deleted the folder after its last record.
-                ended = ended.or(read_text(&self.objects, &Note::Heir.key(owner)).await?.map(|_| owner));
+                None | Some(Writer::Nobody | Writer::Own(_)) => {}
             }
             let grace = read_grace(&self.objects, owner).await?;
             self.adoptions.graces.lock().insert(owner, grace);
@@ -273,14 +292,30 @@ impl Tier {
         Ok(abandoned)
     }
 
+    /// A folder that another cluster has taken from this one, with advice. This one must then adopt nothing, because its
+    /// successor may only be stopped.
+    pub(super) async fn lost_folder(&self, map: &ShardMap) -> Result<Option<(ClusterId, String)>, StoreError> {
+        let objects = &self.objects;
+        let lost = |folder| Ok(Some((folder, describe_successor(objects, folder))));
+        for folder in candidates(map) {
+            if Note::Heir.writer(objects, objects.cluster).await? != Writer::Nobody {
+                return lost(objects.cluster);
+            }
+            if heir_of_adopted(objects, folder).await? == Some(Writer::Other) {
+                return lost(folder);
+            }
+        }
+        Ok(None)
+    }
+
     /// Takes the next step of each adoption. The caller repeats it while one is pending.
     pub(super) async fn adopt(&self, map: &ShardMap) -> Result<Vec<(u128, Adoption)>, String> {
         let grace = map.tier().map_or(self.options.grace, TierSettings::grace);
         let mut states = Vec::new();
         for cluster in candidates(map) {
             let state = self.adopt_one(cluster, grace).await?;
-            if state == Adoption::Done {
-                self.objects.put(&receipt_key(&self.objects, cluster), "adopted".into()).await?;
+            if state != Adoption::Pending {
+                self.adoptions.pending.lock().remove(&cluster);
             }
             states.push((cluster.0, state));
         }
@@ -289,29 +324,31 @@ impl Tier {
 
     async fn adopt_one(&self, cluster: ClusterId, own_grace: Duration) -> Result<Adoption, StoreError> {
         let objects = &self.objects;
+        let begin_wait = || self.adoptions.pending.lock().insert(cluster, self.env.clock.monotonic());
+        let receipt = receipt_key(objects, cluster);
+        // The time is read first, so that a note is seen to have lasted that long.
+        let written_at = self.adoptions.pending.lock().get(&cluster).copied();
+        let waited = written_at.map(|time| self.env.clock.monotonic().saturating_sub(time));
         if let Writer::Own(_) = Note::Heir.writer(objects, cluster).await? {
-            return Ok(Adoption::Done);
+            objects.put(&receipt, "adopted".into()).await?;
+            return Ok(if waited.is_some_and(|time| time < NOTICE_WAIT) { Adoption::Pending } else { Adoption::Done });
         }
-        let claimed_at = self.adoptions.claims.lock().get(&cluster).copied();
-        let Some(claimed_at) = claimed_at else {
+        let Some(waited) = waited else {
             Note::Claim.write(objects, cluster, self.env.now()).await?;
-            self.adoptions.claims.lock().insert(cluster, self.env.clock.monotonic());
+            begin_wait();
             return Ok(Adoption::Pending);
         };
-        // The time is read first, so that the claim is seen to have lasted that long.
-        let waited = self.env.clock.monotonic().saturating_sub(claimed_at);
         let outcome = claim_outcome(&Note::Claim.writer(objects, cluster).await?, waited);
-        if outcome != Adoption::Pending {
-            self.adoptions.claims.lock().remove(&cluster);
-        }
         if outcome != Adoption::Done {
             return Ok(outcome);
         }
 
         let grace = read_grace(objects, cluster).await?.max(own_grace);
         Note::Heir.write(objects, cluster, self.env.now().plus(grace)).await?;
+        begin_wait();
         objects.delete(&Note::Claim.key(cluster)).await?;
+        objects.put(&receipt, "adopted".into()).await?;
         tracing::info!(%cluster, ?grace, "adopted the objects of another cluster");
-        Ok(Adoption::Done)
+        Ok(Adoption::Pending)
     }
 }

@@ -67,10 +67,16 @@ pub(crate) async fn import(replica: TierReplica<'_>, key: ShardKey, payload: &By
     Err(NodeError::Corrupt { reason })
 }
 
-/// Once all adoptions are done, the payload of the reply lists the abandoned folders. Versions before 0.5.0 send none.
+/// Once all adoptions are done, the payload of the reply lists the abandoned folders. If this cluster has a successor, it
+/// lists the reason instead. Versions before 0.5.0 send none.
 pub(crate) async fn adopt(replica: TierReplica<'_>) -> Result<Bytes, NodeError> {
     let tier = confirmed_tier(replica).await?;
     let map = replica.view().map(|view| view.load().map.clone()).unwrap_or_default();
+    if let Some((folder, reason)) =
+        tier.lost_folder(&map).await.map_err(|error| unreachable_error(&error.to_string()))?
+    {
+        return Ok(pack(&vec![(folder.0, Adoption::InUse)], &pack(&vec![reason], &[])));
+    }
     let states = tier.adopt(&map).await.map_err(|cause| unreachable_error(&cause))?;
 
     let mut abandoned = Vec::new();

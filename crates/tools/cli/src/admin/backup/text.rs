@@ -87,6 +87,7 @@ pub(super) fn verified(
 
 pub(super) fn restored(restored: &Restored) -> String {
     let mut text = format!("restored backup {}: {}\n", restored.backup.id, contents(&restored.backup));
+    text += &format!("the backup began at {}\n", restored.backup.created);
     if let Some(TierReferences { bytes, .. }) = restored.backup.tier {
         text += &if restored.copied_from_tier {
             format!("its records in the tier, about {bytes} more bytes, were copied into this cluster\n")
@@ -129,7 +130,10 @@ pub(super) fn adopted(clusters: &[String]) -> String {
         return "the cluster has borrowed no objects".to_owned();
     }
     let lines = clusters.iter().map(|cluster| format!("adopted the objects of cluster {cluster}\n"));
-    lines.collect::<String>() + "none is deleted before the grace periods of both clusters have passed"
+    lines.collect::<String>()
+        + "none is deleted before the grace periods of both clusters have passed\n\
+    if the old cluster ran after the time that the restore has printed, it may have deleted some: \
+    `anabranch tier verify STREAM` finds those"
 }
 
 pub(super) fn abandoned(folders: &[String]) -> String {
