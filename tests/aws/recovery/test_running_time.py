@@ -37,6 +37,8 @@ class _Site:
         self.run("stream", "create", stream, "--shards", shards)
         self.run("stream", "retention", stream, retention)
         self.run("put", stream, stdin=b"old")
+        # A node caches its status for a second.
+        wait_until(lambda: stream in (own["stream"] for own in self.commands.json("status")["shards"]), "the status")
 
     def read(self, stream):
         return self.run("tail", stream, "--from=start", "--exit-at-end").split()

@@ -41,9 +41,11 @@ def a_replay_of_50_shards_fetches_each_byte_about_once(wide, reader):
     assert 1 <= wide.replay(reader).bytes_ratio <= replays.RATIOS_MAX[reader]
 
 
-def large_reads_of_50_small_objects_need_one_request_for_the_pages_of_each(wide):
-    # A node shortens concurrent responses, so those are not all large.
-    assert wide.replay(replays.by_turns).gets == 2 * 50
+def large_reads_of_50_small_objects_need_one_request_for_the_pages_of_each(tmp_path):
+    # `wide` can have consumer groups, and the node fetches objects to measure their lag.
+    with replays.history(tmp_path, 50, 1_000) as history:
+        # A node shortens concurrent responses, so those are not all large.
+        assert history.replay(replays.by_turns).gets == 2 * 50
 
 
 def checks_of_the_oldest_records_do_not_displace_the_pages_of_a_replay(wide):

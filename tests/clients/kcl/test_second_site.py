@@ -7,7 +7,7 @@ import reading
 import tiered
 from applications import KCL, Application, aws, by_key, java
 from cluster import wait_until
-from seaweed import Seaweed
+from seaweed import BUCKET, Seaweed
 from sites import LOCATION, TIER, Site
 
 NAME = "orders"
@@ -85,6 +85,19 @@ def _return(old: Site, new: Site, store: Seaweed) -> None:
     assert before and before.items() < store.objects().items()
 
 
+def _wait_for_denied_rejections(old: Site, store: Seaweed) -> None:
+    """A put that began before the revocation can still replace a claim. It has ended once its node's next one fails."""
+    [claim] = (key for key in store.objects() if key.endswith("/claim"))
+
+    def all_have_failed() -> bool:
+        store.client.put_object(Bucket=BUCKET, Key=claim, Body=b"another cluster")
+        logs = [path.read_text() for path in old.cluster.directory.glob("server-*.log")]
+        return sum("cannot guard against the claims" in log for log in logs) == len(old.cluster.nodes)
+
+    wait_until(all_have_failed, "a denied put of each node")
+    store.client.delete_object(Bucket=BUCKET, Key=claim)
+
+
 def kcl_3_keeps_its_place_from_one_site_to_another_and_back(tmp_path: Path) -> None:
     KCL.build()
     with Seaweed(tmp_path / "store") as store, contextlib.ExitStack() as sites:
@@ -117,6 +130,7 @@ def kcl_3_keeps_its_place_from_one_site_to_another_and_back(tmp_path: Path) -> N
 
         _return(a, b, store)
         store.revoke_writes("a")
+        _wait_for_denied_rejections(a, store)
         assert len(b.run.json("backup", "adopt-tier")["adopted_clusters"]) == 1
         wait_until(lambda: not tiered.storage(b.api, NAME)["tier"]["has_borrowed_objects"], "the adoption")
         a.kill()
