@@ -5,7 +5,7 @@ use crate::input::Input;
 use crate::service::{Service, account};
 use crate::time;
 use anabranch_aws_api::KinesisService;
-use anabranch_http::{Credentials, HttpOptions, HttpServer, ResponseBody, SecretKey, Verification};
+use anabranch_http::{Credentials, HttpOptions, HttpServer, SecretKey, Verification};
 use anabranch_runtime::Env;
 use anabranch_types::Timestamp;
 use bytes::Bytes;
@@ -28,15 +28,19 @@ impl Credentials for OneKey {
 }
 
 /// Sends a request to a frontend that verifies signatures. Returns the response and the number of service calls.
-fn send(request: Request<Full<Bytes>>) -> (Response<ResponseBody>, usize) {
+fn send(request: Request<Full<Bytes>>) -> (Response<Vec<u8>>, usize) {
     time::run(async {
         let options = HttpOptions::new(account(), Verification::Full(Arc::new(OneKey)));
         let service = Service::scripted(&[]);
         let kinesis = KinesisService::new(service.backend());
         let frontend = HttpServer::new(kinesis, options, Env::simulated(NOW, 1));
-        let response = frontend.handle(request).await;
-        let calls = service.take_calls().len();
-        (response, calls)
+        let (head, mut body) = frontend.handle(request).await.into_parts();
+        // A task of this runtime sends an HTTP/2 body, and waits until each frame is dropped.
+        let mut bytes = Vec::new();
+        while let Some(frame) = body.frame().await {
+            bytes.extend(frame.expect("a response is complete").into_data().unwrap_or_default());
+        }
+        (Response::from_parts(head, bytes), service.take_calls().len())
     })
 }
 
@@ -85,9 +89,7 @@ fn unsigned(input: &mut Input<'_>) {
     let (shown, is_head) = (format!("{request:?}"), request.method() == "HEAD");
     let (response, calls) = send(request);
     assert_eq!(calls, 0, "{shown} reached the service");
-    let (head, body) = response.into_parts();
-    let body = body.collect();
-    let bytes = time::run(body).expect("a response is complete").to_bytes();
+    let (head, bytes) = response.into_parts();
     let length = head.headers.get("content-length").and_then(|length| length.to_str().ok()?.parse().ok());
     assert_eq!(if is_head { 0 } else { length.unwrap_or(0) }, bytes.len(), "{head:?}");
 }
