@@ -261,7 +261,8 @@ async fn long_polls_that_fill_a_connection_do_not_block_puts() {
         tokio::spawn(async move { remote.read(read()).await })
     });
     let held: Vec<_> = held.collect();
-    for _ in &held {
+    // The first read also opens the stream of reads, which can take the slot of the last one.
+    for _ in 1..STREAMS {
         soon("a read to be held", arrivals.recv()).await.unwrap();
     }
     remote.put(put(), Attempt::First).await.unwrap();
