@@ -12,6 +12,7 @@ from collections import Counter
 from collections.abc import Callable
 from datetime import datetime, timedelta
 from pathlib import Path
+from time import monotonic
 
 import footprint
 import pytest
@@ -105,7 +106,16 @@ class _Life:
         self.commands.output("backup", "create", self.backups, "--keep", 3)
         self.time.skip(7)
         wait_until(lambda: self.has_only_unexpired(self.api, "ledger"), "the day's expiry")
+        # The removal needs that tick, and may have run just before it.
+        if self.expired_shards():
+            self.time.skip(56)
         wait_until(lambda: not self.expired_shards(), self.expired_shards)
+
+    def wait_for_replicas(self) -> None:
+        """A replica that applies a put or a tick only after a skip omits that skip from its running time."""
+        for member in self.cluster.running():
+            member.changed_at = monotonic()
+        self.cluster.wait_settled(lag_entries_max=0)
 
     def step(self) -> None:
         self.put("ledger", 8)
@@ -115,6 +125,7 @@ class _Life:
         assert sorted(record["Data"] for record in received) == sorted(jobs)
         assert self.queue.acknowledge(received) == []
 
+        self.wait_for_replicas()
         # The odd minutes keep every record clear of the moment at which it expires.
         self.time.skip(DAY // STEPS_PER_DAY + 7 * MINUTE)
         due = list(range(len(self.written["jobs"])))
