@@ -179,7 +179,7 @@ fn describe_successor(objects: &TierObjects, folder: ClusterId) -> String {
     };
     format!(
         "another cluster has adopted {taken}. If that cluster replaces this one, keep clients away from this one, and \
-         stop it. If that cluster is gone for good, delete the object {} in the tier, {again}and find what it has \
+         stop it. If that cluster no longer exists, delete the object {} in the tier, {again}and find what it has \
          deleted with `anabranch tier verify`",
         Note::Heir.key(folder)
     )
