@@ -263,7 +263,7 @@ def an_adoption_names_the_folders_that_no_cluster_will_delete(start, tier, backu
     run.output("backup", "restore", backups)
     done = run.run("backup", "adopt-tier", "--output=json")
     assert json.loads(done.stdout)["abandoned_folders"] == [folder]
-    assert b"WARNING: no cluster will delete" in done.stderr and folder.encode() in done.stderr
+    assert b"WARNING: no cluster will delete" in done.stderr and f"\n  {folder}\n".encode() in done.stderr
 
 
 def an_owner_that_may_not_delete_still_rejects_an_adoption(start_node, backups):

@@ -80,6 +80,8 @@ pub(crate) enum Call {
     /// Fails unless streams were never used, and have the names of a backup's streams. Then deletes them, unless
     /// `is_check`. The payload is their uids, those names, and the uids with consumer groups. Returns their names.
     RemoveEmptyStreams { is_check: bool },
+    /// As [`anabranch_cluster::BackupCall::ReserveTier`].
+    ReserveTier,
 }
 
 /// Chooses among the replicas' pages from one counter: the first with chunks, or else the shortest gap.

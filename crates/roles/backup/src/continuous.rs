@@ -185,7 +185,7 @@ impl Job<'_> {
         let is_hourly = previous.is_none() || now >= series.prune_at;
         let base = match &previous {
             Some(previous) => previous.backup.manifest.streams.clone(),
-            None => self.base(&start, options).await?,
+            None => self.base(node, &start, options).await?,
         };
         let mut merges = previous.as_mut().map(|previous| std::mem::take(&mut previous.merges)).unwrap_or_default();
         if is_hourly && merges.forced.get_mut().is_empty() {

@@ -79,7 +79,7 @@ impl Job<'_> {
             let exports = Exports::new(self, node, OUTAGE_WAIT);
             let start = self.start(&exports, lock).await?;
             let has_pinned = self.pin_before_recovery(&start, options.take_over).await?;
-            let base = self.base(&start, options).await?;
+            let base = self.base(node, &start, options).await?;
             let mut upload = Upload::new(self, &exports, &start, base);
             upload.refers_to_tier = options.refers_to_tier;
             let manifest = upload.all(&exports).await?;
@@ -179,9 +179,15 @@ impl Job<'_> {
     }
 
     /// Like [`Job::admitted`], without the streams that have lost an object or have unwanted references.
-    pub(crate) async fn base(&self, start: &Start, options: CreateOptions) -> Result<Streams, BackupError> {
+    pub(crate) async fn base(
+        &self,
+        node: &dyn Node,
+        start: &Start,
+        options: CreateOptions,
+    ) -> Result<Streams, BackupError> {
         let (newest, mut streams) = self.admitted(start, options.take_over).await?;
         if options.take_over {
+            self.reserve_tier(node, start).await;
             self.warn_of_empty_take_over(start, newest.is_none()).await?;
         }
         if let Some(newest) = &newest {

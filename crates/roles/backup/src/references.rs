@@ -3,10 +3,13 @@
 mod adopt;
 mod check;
 mod copy;
+mod losses;
 mod objects;
+mod reserve;
 
 pub use adopt::{Adopted, adopt_tier};
 pub(crate) use check::ReferenceImport;
+pub use losses::lost_borrowed_records;
 pub(crate) use objects::TierReader;
 
 use crate::call::Call;
@@ -81,6 +84,11 @@ pub(crate) fn exported_row(
     Ok(pack(&(!row.is_empty()).then_some((visible_from, grace)), &row))
 }
 
+fn reads_other_folder(row: &TierRow, own: ClusterId) -> bool {
+    let mut visible = row.runs().filter(|(_, numbers)| numbers.end > row.first);
+    visible.any(|(run, _)| run.source.is_some_and(|(cluster, _)| cluster != own))
+}
+
 impl Upload<'_> {
     /// The shard's objects, and the time before which its records have expired.
     pub(crate) async fn reference(
@@ -99,8 +107,7 @@ impl Upload<'_> {
         let mut kept_until = restored.filter(|_| grace.is_zero()).map_or(asked.plus(grace), |time| time.min(asked));
 
         // A stopped node cannot report an adoption, so other clusters' objects keep the deadline of the last backup.
-        let visible = || row.runs().filter(|(_, numbers)| numbers.end > row.first);
-        if self.is_salvage && visible().any(|(run, _)| run.source.is_some_and(|(cluster, _)| cluster != own)) {
+        if self.is_salvage && reads_other_folder(&row, own) {
             let last = self.streams.get(&uid).and_then(|records| records.tier.get(&shard));
             kept_until = kept_until.min(last.map(|last| last.kept_until).or(restored).unwrap_or(asked));
         }

@@ -109,6 +109,7 @@ impl BackupService {
             Call::ExportReadable(uid, shard, from) => self.export_readable(uid, shard, from).await,
             Call::ExportQueue(key, shard) => self.export_queue(key, shard).await,
             Call::ExportTier(uid, shard) => self.export_tier(uid, shard).await,
+            Call::ReserveTier => self.reserve_tier().await,
             Call::AdoptTier => self.adopt_tier().await,
             Call::RecordBackup(age) => self.record_backup(age, &payload).await,
             Call::UnlessDown => self.export_unless_down(&payload).await,

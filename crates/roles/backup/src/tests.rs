@@ -190,8 +190,14 @@ impl State {
 impl crate::Node for Cluster {
     fn call(&self, message: Bytes) -> LocalBoxFuture<'_, Result<Bytes, BackupError>> {
         let (mut state, (call, payload)) = (self.0.borrow_mut(), unpack::<Call>(&message).expect("a call"));
-        if matches!(call, Call::DescribeRestore | Call::RecordBackup(_) | Call::UnlessDown | Call::ReserveStream { .. })
-        {
+        if matches!(
+            call,
+            Call::DescribeRestore
+                | Call::RecordBackup(_)
+                | Call::UnlessDown
+                | Call::ReserveStream { .. }
+                | Call::ReserveTier
+        ) {
             return Box::pin(std::future::ready(Err(BackupError::UnknownCall("malformed or too new".to_owned()))));
         }
         state.calls += 1;

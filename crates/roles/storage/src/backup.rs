@@ -77,6 +77,7 @@ pub(crate) async fn serve(host: &HostedGroup, message: &Bytes) -> Result<Bytes, 
             references::import(host.for_tier(), ShardKey { stream, shard }, &payload).await
         }
         BackupCall::ReadTier(shard, read) => references::read(host.for_tier(), shard, read, &payload).await,
+        BackupCall::ReserveTier => references::reserve(host.for_tier()).await,
         BackupCall::AdoptTier => references::adopt(host.for_tier()).await,
     }
 }

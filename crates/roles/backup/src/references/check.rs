@@ -27,7 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// How many shards, of any streams, are served at once. Their calls are small, and mostly wait for the store.
-const CALLS_AT_ONCE: usize = 64;
+pub(super) const CALLS_AT_ONCE: usize = 64;
 
 /// What is left of the references of a backup.
 #[derive(Default)]

@@ -61,6 +61,15 @@ impl BackupService {
         Ok(pack(&true, &self.call_any_leader(BackupCall::CheckTier(shard), row).await?))
     }
 
+    pub(super) async fn reserve_tier(&self) -> Result<Bytes, CallFailed> {
+        let map = self.newest_map().await?;
+        let borrows = map.active_tier().is_some() && map.borrowed_folders().any(|folder| folder.cluster.is_some());
+        if !borrows || map.generation() == Counter::GENERATION_MAX {
+            return Ok(pack(&Ok::<Vec<u128>, String>(Vec::new()), &[]));
+        }
+        self.call_any_leader(BackupCall::ReserveTier, &[]).await
+    }
+
     pub(super) async fn adopt_tier(&self) -> Result<Bytes, CallFailed> {
         let map = self.newest_map().await?;
         if map.generation() == Counter::GENERATION_MAX {

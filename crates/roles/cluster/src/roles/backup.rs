@@ -43,6 +43,9 @@ pub enum BackupCall {
     AdoptTier,
     /// The payload is a row from a backup. Version 0.3.0 does not know this call.
     ReadTier(ShardId, TierRead),
+    /// Stops the deletions in borrowed folders. The reply is a `Result<Vec<u128>, String>`: their clusters, or why this
+    /// cluster may not. Version 0.4.0 does not know this call.
+    ReserveTier,
 }
 
 /// A read of the objects that a backup refers to.

@@ -5,6 +5,7 @@
 //! that note too. The heir keeps a *receipt* in its own folder, which shows it later that its adoption has ended.
 //!
 //! The heir may still read the objects then. So the owner deletes nothing while its folder has that note, rejected or not.
+//! A *reservation* is such a note without a time. It only stops deletions, so it needs no claim, and works while the owner runs.
 
 use super::extension::REQUESTS_AT_ONCE;
 use super::status::Activity;
@@ -28,6 +29,8 @@ const CLAIM_WAIT: Duration = Duration::from_secs(30);
 const NOTICE_WAIT: Duration = CHECK_INTERVAL.saturating_add(Duration::from_secs(3));
 /// Replaces a note. Unlike a deletion, that needs no other permission than an upload.
 const REJECTED: &str = "rejected";
+/// Takes the place of the time in the heir's note.
+const RESERVED: &str = "reserved";
 const NOTE_BYTES_MAX: u64 = 64;
 
 /// An object in a cluster's folder that holds the id of another cluster, and a time.
@@ -44,6 +47,7 @@ enum Writer {
     Rejecter,
     Other,
     Own(Timestamp),
+    OwnReservation,
 }
 
 /// Only a claim that nobody has replaced or deleted for the whole wait succeeds.
@@ -51,7 +55,7 @@ fn claim_outcome(writer: &Writer, waited: Duration) -> Adoption {
     match writer {
         Writer::Own(_) if waited >= CLAIM_WAIT => Adoption::Done,
         Writer::Own(_) => Adoption::Pending,
-        Writer::Nobody | Writer::Rejecter | Writer::Other => Adoption::InUse,
+        Writer::Nobody | Writer::Rejecter | Writer::Other | Writer::OwnReservation => Adoption::InUse,
     }
 }
 
@@ -83,8 +87,11 @@ impl Note {
         if text == REJECTED {
             return Ok(Writer::Rejecter);
         }
-        let time = text.strip_prefix(&format!("{} ", objects.cluster)).and_then(|millis| millis.parse().ok());
-        Ok(time.map_or(Writer::Other, |millis| Writer::Own(Timestamp::from_millis(millis))))
+        Ok(match text.strip_prefix(&format!("{} ", objects.cluster)) {
+            Some(RESERVED) => Writer::OwnReservation,
+            Some(millis) => millis.parse().map_or(Writer::Other, |millis| Writer::Own(Timestamp::from_millis(millis))),
+            None => Writer::Other,
+        })
     }
 
     /// Returns whether the note exists.
@@ -178,9 +185,9 @@ fn describe_successor(objects: &TierObjects, folder: ClusterId) -> String {
         (format!("the objects of cluster {folder} after this one"), "run `anabranch backup adopt-tier`, ")
     };
     format!(
-        "another cluster has adopted {taken}. If that cluster replaces this one, keep clients away from this one, and \
-         stop it. If that cluster no longer exists, delete the object {} in the tier, {again}and find what it has \
-         deleted with `anabranch tier verify`",
+        "another cluster has adopted or reserved {taken}. If that cluster replaces this one, keep clients away from this \
+         one, and stop it. If that cluster no longer exists, delete the object {} in the tier, {again}and find what it \
+         has deleted with `anabranch tier verify`",
         Note::Heir.key(folder)
     )
 }
@@ -254,7 +261,7 @@ impl Tier {
                 Some(Writer::Other) => return Ok(Some(describe_successor(&self.objects, owner))),
                 Some(Writer::Rejecter) => ended = ended.or(Some(owner)),
                 // An operator may have deleted the folder after its last record.
-                None | Some(Writer::Nobody | Writer::Own(_)) => {}
+                None | Some(Writer::Nobody | Writer::Own(_) | Writer::OwnReservation) => {}
             }
             let grace = read_grace(&self.objects, owner).await?;
             self.adoptions.graces.lock().insert(owner, grace);
@@ -306,6 +313,25 @@ impl Tier {
             }
         }
         Ok(None)
+    }
+
+    /// Stops all deletions in the folders that this cluster borrows, also by an earlier heir. Returns their clusters.
+    pub(super) async fn reserve(&self, map: &ShardMap) -> Result<Vec<u128>, StoreError> {
+        let objects = &self.objects;
+        let mut reserved = Vec::new();
+        for folder in lenders(map) {
+            let keeps_note = match Note::Heir.writer(objects, folder).await? {
+                Writer::Own(_) => continue,
+                // `health` must keep reporting an adoption that has ended.
+                Writer::Rejecter => heir_of_adopted(objects, folder).await?.is_some(),
+                Writer::Nobody | Writer::Other | Writer::OwnReservation => false,
+            };
+            if !keeps_note {
+                objects.put(&Note::Heir.key(folder), format!("{} {RESERVED}", objects.cluster).into()).await?;
+            }
+            reserved.push(folder.0);
+        }
+        Ok(reserved)
     }
 
     /// Takes the next step of each adoption. The caller repeats it while one is pending.

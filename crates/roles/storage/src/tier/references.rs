@@ -6,12 +6,17 @@ use super::verify::confirmed_tier;
 use crate::backup::PAGE_BYTES;
 use crate::error::corrupt;
 use anabranch_cluster::{Adoption, NodeError, ShardKey, TierRead, TierSpan, pack, unpack};
+use anabranch_s3::StoreError;
 use anabranch_shard::{GroupState, HEADER_BYTES_MAX, ImportRow, TierRow, TierStep};
 use anabranch_types::{ClusterId, Counter, RecordMark, ShardId, Timestamp};
 use bytes::Bytes;
 
 fn decode(row: &[u8]) -> Result<TierRow, NodeError> {
     TierRow::decode(row).map_err(corrupt)
+}
+
+fn store_error(error: StoreError) -> NodeError {
+    unreachable_error(&String::from(error))
 }
 
 /// The reply of [`anabranch_cluster::BackupCall::ExportTier`]. `None` if there is no such shard.
@@ -67,14 +72,22 @@ pub(crate) async fn import(replica: TierReplica<'_>, key: ShardKey, payload: &By
     Err(NodeError::Corrupt { reason })
 }
 
+pub(crate) async fn reserve(replica: TierReplica<'_>) -> Result<Bytes, NodeError> {
+    let tier = confirmed_tier(replica).await?;
+    let map = replica.view().map(|view| view.load().map.clone()).unwrap_or_default();
+    let reserved = match tier.lost_folder(&map).await.map_err(store_error)? {
+        Some((_, reason)) => Err(reason),
+        None => Ok(tier.reserve(&map).await.map_err(store_error)?),
+    };
+    Ok(pack(&reserved, &[]))
+}
+
 /// Once all adoptions are done, the payload of the reply lists the abandoned folders. If this cluster has a successor, it
 /// lists the reason instead. Versions before 0.5.0 send none.
 pub(crate) async fn adopt(replica: TierReplica<'_>) -> Result<Bytes, NodeError> {
     let tier = confirmed_tier(replica).await?;
     let map = replica.view().map(|view| view.load().map.clone()).unwrap_or_default();
-    if let Some((folder, reason)) =
-        tier.lost_folder(&map).await.map_err(|error| unreachable_error(&error.to_string()))?
-    {
+    if let Some((folder, reason)) = tier.lost_folder(&map).await.map_err(store_error)? {
         return Ok(pack(&vec![(folder.0, Adoption::InUse)], &pack(&vec![reason], &[])));
     }
     let states = tier.adopt(&map).await.map_err(|cause| unreachable_error(&cause))?;
@@ -83,7 +96,7 @@ pub(crate) async fn adopt(replica: TierReplica<'_>) -> Result<Bytes, NodeError> 
     if states.iter().all(|(_, state)| *state == Adoption::Done) {
         for (cluster, _) in &states {
             let folders = tier.abandoned_folders(&map, ClusterId(*cluster)).await;
-            abandoned.extend(folders.map_err(|error| unreachable_error(&error.to_string()))?);
+            abandoned.extend(folders.map_err(store_error)?);
         }
     }
     Ok(pack(&states, &pack(&abandoned, &[])))

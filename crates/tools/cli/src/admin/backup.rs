@@ -312,12 +312,29 @@ async fn cancel_restore(client: &ClientArgs) -> anyhow::Result<()> {
     client.print(&cancelled, &text::cancelled(&cancelled))
 }
 
+/// For text whose line breaks are all ours. [`note`] would escape them.
+fn warn_in_lines(text: &str) {
+    format!("WARNING: {text}").lines().for_each(note);
+}
+
 async fn adopt_tier(client: &ClientArgs) -> anyhow::Result<()> {
-    let adopted = anabranch_backup::adopt_tier(&RetryingNode::new(client.client()?), &Env::system(), &note).await?;
+    let node = RetryingNode::new(client.client()?);
+    let env = Env::system();
+    let adopted = anabranch_backup::adopt_tier(&node, &env, &note).await?;
     if !adopted.abandoned_folders.is_empty() {
-        note(&format!("WARNING: {}", text::abandoned(&adopted.abandoned_folders)));
+        warn_in_lines(&text::abandoned(&adopted.abandoned_folders));
     }
-    client.print(&adopted, &text::adopted(&adopted.adopted_clusters))
+    client.print(&adopted, &text::adopted(&adopted.adopted_clusters))?;
+    if adopted.adopted_clusters.is_empty() {
+        return Ok(());
+    }
+
+    match anabranch_backup::lost_borrowed_records(&node, &env, &note).await {
+        Ok(lost) if lost.is_empty() => note("no adopted record is missing"),
+        Ok(lost) => warn_in_lines(&text::lost_before_adoption(&lost)),
+        Err(error) => note(&format!("WARNING: the adopted objects were not checked; repeat the command: {error}")),
+    }
+    Ok(())
 }
 
 /// An unreadable manifest gets a warning, so that the other backups are still listed.

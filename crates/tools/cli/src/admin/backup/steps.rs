@@ -17,17 +17,18 @@ pub(super) fn remaining(restored: &Restored, options: &RestoreOptions, args: &Ba
     }
     let location = location(args);
     let refers = if restored.backup.tier.is_some() { " --refer-to-tier" } else { "" };
+    let deletes = if restored.borrowed_until.is_some() { " and delete the borrowed objects" } else { "" };
 
     let mut text = format!(
         "if this cluster replaces the old one, these steps remain:\n\
-         1. Take the location over, or the old cluster can regain it:\n   \
+         1. Take the location over, or the old cluster can regain it{deletes}:\n   \
          anabranch backup create {location} --take-over{refers} {cluster}\n\
          2. Move the clients and the backup schedule to this cluster.\n"
     );
     if restored.borrowed_until.is_some() {
         text += &format!(
             "3. Revoke the old cluster's write access to the tier and the backups, or keep it stopped. Then adopt \
-             its objects, so that it deletes none if it returns:\n   \
+             its objects, so that they expire:\n   \
              anabranch backup adopt-tier {cluster}\n"
         );
     }

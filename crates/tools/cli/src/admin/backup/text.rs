@@ -130,10 +130,15 @@ pub(super) fn adopted(clusters: &[String]) -> String {
         return "the cluster has borrowed no objects".to_owned();
     }
     let lines = clusters.iter().map(|cluster| format!("adopted the objects of cluster {cluster}\n"));
-    lines.collect::<String>()
-        + "none is deleted before the grace periods of both clusters have passed\n\
-    if the old cluster ran after the time that the restore has printed, it may have deleted some: \
-    `anabranch tier verify STREAM` finds those"
+    lines.collect::<String>() + "none is deleted before the grace periods of both clusters have passed"
+}
+
+pub(super) fn lost_before_adoption(ranges: &[MissingRange]) -> String {
+    format!(
+        "the tier lacks records that this cluster has borrowed. The old cluster may have deleted them:\n{}\
+         Restore their objects from the bucket's versions. Otherwise, `anabranch tier verify STREAM` shows where readers stop",
+        first_missing(ranges, ranges.len())
+    )
 }
 
 pub(super) fn abandoned(folders: &[String]) -> String {
