@@ -1,5 +1,7 @@
 """The time between a restore that borrows objects and their adoption."""
 
+import json
+
 import clients
 import pytest
 import tiered
@@ -105,8 +107,33 @@ def a_copy_that_does_not_replace_its_source_reserves_nothing(start, restore, tie
     owner = start(*STREAMS)
     _fill(owner)
     copy = restore(owner, "--generation=127") if is_drill else restore(owner)
-    assert "reserved" not in _take_over(copy, backups if is_drill else tmp_path / "elsewhere")
+    notes = _take_over(copy, backups if is_drill else tmp_path / "elsewhere")
+    assert ("WARNING: no objects of the tier were reserved" in notes) != is_drill
     assert not list(tier.glob("*/heir"))
+
+
+def a_take_over_reserves_although_the_owner_has_deleted_the_restored_backup(start, restore, backups):
+    owner = start(*STREAMS)
+    _fill(owner)
+    successor = restore(owner)
+    assert Commands(owner.api).json("backup", "create", backups, "--refer-to-tier", "--keep=1")["deleted"]
+    _take_over(successor, backups)
+    _wait_until_replaced(owner)
+
+
+def an_adoption_gives_no_all_clear_if_a_known_trim_can_hide_a_later_one(start, restore, tier):
+    owner = start(*STREAMS)
+    orders = put_object(owner.api, "orders")
+    fifth = sorted(orders.values())[4]
+    Commands(owner.api).output("stream", "trim", "orders", "--before-sequence-number", fifth, "--yes")
+    successor = restore(owner)
+    _discard(owner, orders)
+    wait_until(lambda: len(in_tier(tier, orders)) == 1, "the second erasure")
+    owner.kill()
+
+    done = Commands(successor.api).run("backup", "adopt-tier", "--output=json")
+    assert json.loads(done.stdout)["uncertain_streams"] == ["orders"]
+    assert b"orders was trimmed" in done.stderr and b"no adopted record is missing" not in done.stderr
 
 
 def a_late_adoption_names_the_records_that_the_owner_has_deleted_or_erased(start, restore, tier):
@@ -124,3 +151,7 @@ def a_late_adoption_names_the_records_that_the_owner_has_deleted_or_erased(start
         "gap in orders",
         "gap in other",
     }
+
+    run = Commands(successor.api)
+    run.output("tier", "give-up", "other", "--through", max(others.values()))
+    assert [gap["stream"] for gap in run.json("backup", "adopt-tier")["missing"]] == ["orders"]

@@ -82,6 +82,8 @@ pub(crate) enum Call {
     RemoveEmptyStreams { is_check: bool },
     /// As [`anabranch_cluster::BackupCall::ReserveTier`].
     ReserveTier,
+    /// The reply is a `BTreeSet<u128>`: the other clusters whose folders this one reads. It is empty for a drill.
+    ListLenders,
 }
 
 /// Chooses among the replicas' pages from one counter: the first with chunks, or else the shortest gap.

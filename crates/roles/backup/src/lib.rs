@@ -51,7 +51,7 @@ pub use job::Job;
 pub use manifest::{MissingRange, Summary};
 pub use node::Node;
 pub use prune::{Keep, PruneOptions, Pruned};
-pub use references::{Adopted, TierReferences, adopt_tier, lost_borrowed_records};
+pub use references::{Adopted, Losses, TierReferences, adopt_tier, lost_borrowed_records};
 pub use repository::Repository;
 pub use restore::{Cancelled, RestoreOptions, Restored, cancel_restore};
 pub use restored_mark::{REMOVED_FILE, RestoredMark};

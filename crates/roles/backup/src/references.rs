@@ -9,7 +9,7 @@ mod reserve;
 
 pub use adopt::{Adopted, adopt_tier};
 pub(crate) use check::ReferenceImport;
-pub use losses::lost_borrowed_records;
+pub use losses::{Losses, lost_borrowed_records};
 pub(crate) use objects::TierReader;
 
 use crate::call::Call;

@@ -196,7 +196,7 @@ impl crate::Node for Cluster {
                 | Call::RecordBackup(_)
                 | Call::UnlessDown
                 | Call::ReserveStream { .. }
-                | Call::ReserveTier
+                | Call::ListLenders
         ) {
             return Box::pin(std::future::ready(Err(BackupError::UnknownCall("malformed or too new".to_owned()))));
         }

@@ -2,36 +2,59 @@
 
 use crate::call::Call;
 use crate::create::Start;
-use crate::error::BackupError;
+use crate::error::{BackupError, failed, survivable};
 use crate::job::Job;
 use crate::node::Node;
 use anabranch_types::ClusterId;
+use std::collections::BTreeSet;
 
 impl Job<'_> {
     /// A failure is only a warning, because the new cluster needs its first backup in any case.
     pub(crate) async fn reserve_tier(&self, node: &dyn Node, start: &Start) {
-        // A copy that takes another location over does not replace its source.
-        if !start.cluster.restored_from.as_ref().is_some_and(|source| start.ids.contains(source)) {
-            return;
+        let cause = match self.try_to_reserve(node, start).await {
+            Ok(()) => return,
+            Err(BackupError::UnknownCall(_)) => "a node is older than version 0.5.0".to_owned(),
+            Err(error) => error.to_string(),
+        };
+        self.warn(format!(
+            "no objects of the tier were reserved: {cause}. Their owner can delete borrowed objects until they are \
+             adopted. If this cluster replaces it, stop it, and run `anabranch backup adopt-tier`"
+        ));
+    }
+
+    async fn try_to_reserve(&self, node: &dyn Node, start: &Start) -> Result<(), BackupError> {
+        let Some(source) = &start.cluster.restored_from else { return Ok(()) };
+        let (lenders, _) = node.query::<BTreeSet<u128>>(Call::ListLenders, &[]).await?;
+        if lenders.is_empty() {
+            return Ok(());
+        }
+        // A copy for tests takes a location of its own over, and must not disturb its source. A series of the source
+        // that still runs deletes the restored backup within seconds.
+        if !start.ids.contains(source) && !self.has_backup_of(&lenders, &start.ids).await? {
+            return failed(format!("{} has no backup of their owner", self.repository.location));
         }
 
-        let cause = match node.query::<Result<Vec<u128>, String>>(Call::ReserveTier, &[]).await {
-            Ok((Ok(clusters), _)) => {
+        match node.query::<Result<Vec<u128>, String>>(Call::ReserveTier, &[]).await?.0 {
+            Ok(clusters) => {
                 for cluster in clusters.into_iter().map(ClusterId) {
                     (self.report)(&format!(
                         "reserved the objects of cluster {cluster} in the tier: it stops deleting them, unless it is \
                          older than version 0.5.0"
                     ));
                 }
-                return;
             }
-            Ok((Err(reason), _)) => return self.warn(format!("no objects of the tier were reserved: {reason}")),
-            Err(BackupError::UnknownCall(_)) => "a node is older than version 0.5.0".to_owned(),
-            Err(error) => error.to_string(),
-        };
-        self.warn(format!(
-            "no objects of the tier were reserved: {cause}. If the restore has borrowed any, their owner can still delete \
-             them. Stop it, and run `anabranch backup adopt-tier`"
-        ));
+            Err(reason) => self.warn(format!("no objects of the tier were reserved: {reason}")),
+        }
+        Ok(())
+    }
+
+    async fn has_backup_of(&self, clusters: &BTreeSet<u128>, ids: &[String]) -> Result<bool, BackupError> {
+        for id in ids.iter().rev() {
+            self.progress(|| format!("looking for the old cluster in backup {id}"));
+            if survivable(self.repository.manifest(id).await)?.is_ok_and(|found| clusters.contains(&found.cluster)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 }

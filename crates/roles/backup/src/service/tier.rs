@@ -7,6 +7,7 @@ use anabranch_cluster::{Adoption, BackupCall, NodeError, ShardKey, TierRead, Tie
 use anabranch_shard::TierRow;
 use anabranch_types::{Counter, GroupId, ShardId, StreamUid, Timestamp};
 use bytes::Bytes;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// A node that has just started may still be writing the tier's marker.
@@ -61,13 +62,13 @@ impl BackupService {
         Ok(pack(&true, &self.call_any_leader(BackupCall::CheckTier(shard), row).await?))
     }
 
-    pub(super) async fn reserve_tier(&self) -> Result<Bytes, CallFailed> {
+    pub(super) async fn list_lenders(&self) -> Result<Bytes, CallFailed> {
         let map = self.newest_map().await?;
-        let borrows = map.active_tier().is_some() && map.borrowed_folders().any(|folder| folder.cluster.is_some());
-        if !borrows || map.generation() == Counter::GENERATION_MAX {
-            return Ok(pack(&Ok::<Vec<u128>, String>(Vec::new()), &[]));
+        let mut lenders = BTreeSet::new();
+        if map.active_tier().is_some() && map.generation() != Counter::GENERATION_MAX {
+            lenders.extend(map.borrowed_folders().filter_map(|folder| Some(folder.cluster?.0)));
         }
-        self.call_any_leader(BackupCall::ReserveTier, &[]).await
+        Ok(pack(&lenders, &[]))
     }
 
     pub(super) async fn adopt_tier(&self) -> Result<Bytes, CallFailed> {

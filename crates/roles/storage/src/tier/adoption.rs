@@ -186,8 +186,9 @@ fn describe_successor(objects: &TierObjects, folder: ClusterId) -> String {
     };
     format!(
         "another cluster has adopted or reserved {taken}. If that cluster replaces this one, keep clients away from this \
-         one, and stop it. If that cluster no longer exists, delete the object {} in the tier, {again}and find what it \
-         has deleted with `anabranch tier verify`",
+         one, and stop it. If that cluster no longer exists, delete the object {} in the tier, {again}and find the \
+         objects that it has deleted with `anabranch tier verify`. If it has trimmed an adopted stream, readers here can \
+         skip those records without an error",
         Note::Heir.key(folder)
     )
 }

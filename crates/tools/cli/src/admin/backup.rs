@@ -1,5 +1,6 @@
 //! `anabranch backup`. Progress goes to stderr.
 
+mod adopt;
 mod node;
 mod salvage;
 mod steps;
@@ -198,7 +199,7 @@ pub(super) async fn run(command: &BackupCommand) -> anyhow::Result<()> {
         Create { args, .. } | Ls(args) | Verify { args, .. } | Prune { args, .. } | Restore { args, .. } => args,
         Salvage { args, .. } => args,
         BackupCommand::CancelRestore(client) => return cancel_restore(client).await,
-        BackupCommand::AdoptTier(client) => return adopt_tier(client).await,
+        BackupCommand::AdoptTier(client) => return adopt::run(client).await,
     };
     let may_create = matches!(command, Create { .. } | Salvage { .. });
     let s3 = args.s3_options()?;
@@ -279,7 +280,7 @@ async fn execute(
             Ok(())
         }
         BackupCommand::CancelRestore(_) => cancel_restore(client).await,
-        BackupCommand::AdoptTier(_) => adopt_tier(client).await,
+        BackupCommand::AdoptTier(_) => adopt::run(client).await,
     }
 }
 
@@ -310,31 +311,6 @@ async fn create(
 async fn cancel_restore(client: &ClientArgs) -> anyhow::Result<()> {
     let cancelled = anabranch_backup::cancel_restore(&RetryingNode::new(client.client()?)).await?;
     client.print(&cancelled, &text::cancelled(&cancelled))
-}
-
-/// For text whose line breaks are all ours. [`note`] would escape them.
-fn warn_in_lines(text: &str) {
-    format!("WARNING: {text}").lines().for_each(note);
-}
-
-async fn adopt_tier(client: &ClientArgs) -> anyhow::Result<()> {
-    let node = RetryingNode::new(client.client()?);
-    let env = Env::system();
-    let adopted = anabranch_backup::adopt_tier(&node, &env, &note).await?;
-    if !adopted.abandoned_folders.is_empty() {
-        warn_in_lines(&text::abandoned(&adopted.abandoned_folders));
-    }
-    client.print(&adopted, &text::adopted(&adopted.adopted_clusters))?;
-    if adopted.adopted_clusters.is_empty() {
-        return Ok(());
-    }
-
-    match anabranch_backup::lost_borrowed_records(&node, &env, &note).await {
-        Ok(lost) if lost.is_empty() => note("no adopted record is missing"),
-        Ok(lost) => warn_in_lines(&text::lost_before_adoption(&lost)),
-        Err(error) => note(&format!("WARNING: the adopted objects were not checked; repeat the command: {error}")),
-    }
-    Ok(())
 }
 
 /// An unreadable manifest gets a warning, so that the other backups are still listed.

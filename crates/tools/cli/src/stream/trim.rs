@@ -70,7 +70,7 @@ pub(super) async fn run(client: &Client, args: TrimArgs) -> anyhow::Result<()> {
     ensure!(obstacles.is_empty(), "{}. Then {repeat}", obstacles.join(". "));
     print(if left.is_empty() { "erased from all nodes" } else { "erased from all running nodes" })?;
     let Some(tier) = tier else { return Ok(()) };
-    print("the tier keeps its copy of the records until its grace period has ended")?;
+    print("the tier keeps its copy of the records at least until its grace period has ended")?;
     ensure!(
         !tier.has_borrowed_objects,
         "some objects belong to another cluster, and stay until `anabranch backup adopt-tier`"

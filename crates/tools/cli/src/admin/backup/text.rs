@@ -18,7 +18,7 @@ fn missing(ranges: &[MissingRange]) -> String {
     first_missing(ranges, SHARDS_MAX)
 }
 
-fn first_missing(ranges: &[MissingRange], lines_max: usize) -> String {
+pub(super) fn first_missing(ranges: &[MissingRange], lines_max: usize) -> String {
     let lines = ranges.iter().take(lines_max).map(|MissingRange { stream, shard_id, from, until }| {
         format!("gap in {stream}: the records of {shard_id} between {from} and {until} were unreadable\n")
     });
@@ -123,30 +123,6 @@ pub(super) fn cancelled(Cancelled { id, deleting_streams, .. }: &Cancelled) -> S
         0 => text,
         count => format!("{text}\n{count} of its streams are still being deleted: `anabranch stream ls` shows them"),
     }
-}
-
-pub(super) fn adopted(clusters: &[String]) -> String {
-    if clusters.is_empty() {
-        return "the cluster has borrowed no objects".to_owned();
-    }
-    let lines = clusters.iter().map(|cluster| format!("adopted the objects of cluster {cluster}\n"));
-    lines.collect::<String>() + "none is deleted before the grace periods of both clusters have passed"
-}
-
-pub(super) fn lost_before_adoption(ranges: &[MissingRange]) -> String {
-    format!(
-        "the tier lacks records that this cluster has borrowed. The old cluster may have deleted them:\n{}\
-         Restore their objects from the bucket's versions. Otherwise, `anabranch tier verify STREAM` shows where readers stop",
-        first_missing(ranges, ranges.len())
-    )
-}
-
-pub(super) fn abandoned(folders: &[String]) -> String {
-    format!(
-        "no cluster will delete these folders of the tier. Their streams were deleted or emptied before the restored \
-         backup, or tiered after it. Delete them once you need neither their records nor an older backup:\n  {}",
-        folders.join("\n  ")
-    )
 }
 
 pub(super) fn warnings(restored: &Restored) -> Vec<String> {
