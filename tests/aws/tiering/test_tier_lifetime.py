@@ -53,6 +53,8 @@ def the_objects_of_an_idle_stream_expire_and_stay_for_the_grace_period(start, ti
     expired = put_object(node.api, "orders")
     others = put_object(node.api, "other")
     _restart_later(node, monkeypatch, tmp_path, 25)
+    # The metric is also low while a restarted group has not reported yet.
+    wait_until(lambda: tiered.storage(node.api, "orders")["tier"]["tiered_bytes"] == 0, "the start of the grace period")
     tiered_bytes = "anabranch_tier_stored_bytes"
     wait_until(lambda: 0 < tiered.metric(node.api, tiered_bytes) < 10_000, "the expiry of one stream")
     assert not read(node.api, "orders") and in_tier(tier, expired) == expired
