@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 
 /// Names the binary for the tests. If it is already set, the full tier builds none.
 pub const VARIABLE: &str = "ANABRANCH_TEST_RELEASE_BIN";
-/// Version 0.4.0.
-const COMMIT: &str = "61039d76ee9f0fb8cf5eda35505b526ebe4fe3ee";
+/// Version 0.5.0.
+const COMMIT: &str = "5cb8cdbdfe9ce2b5221306d2e47b903f96a495d7";
 
 /// Returns the path of the cached binary, after building it if necessary.
 ///
