@@ -2,6 +2,7 @@
 
 mod batcher;
 mod driver;
+mod lane;
 #[cfg(test)]
 mod tests;
 mod writer;

@@ -10,6 +10,7 @@
 //! An aggregate counts only if its shard covers all its keys (see `aggregation`). If that shard is unknown, the round
 //! waits for a new list of shards. The lanes follow the new list once no entry is unfinished.
 
+use super::lane::{Lane, Outcome, Pending, Round};
 use super::{ProducerConfig, ProducerMetrics, Retry, Stored, UserRecord, Writer};
 use crate::aggregation::{self, ENVELOPE_BYTES, part_bytes};
 use crate::proto::{self, ProduceBatch, ProduceRecord, ProduceWriter, PutEntry};
@@ -36,102 +37,6 @@ pub(super) struct Identity {
     /// `None` for the producer's own writer.
     pub writer: Option<Writer>,
     pub number: u64,
-}
-
-struct Pending<T> {
-    /// Increases with each record.
-    id: u64,
-    record: UserRecord,
-    /// The caller's, or else set on the first record of an entry when that is first sent.
-    identity: Option<Identity>,
-    hash: HashKey,
-    put_at: Monotonic,
-    /// The start of its first failed attempt.
-    failing_since: Option<Monotonic>,
-    waiter: T,
-}
-
-impl<T> Pending<T> {
-    /// An aggregate has one identity, and consumers need the key of each of its parts.
-    fn can_aggregate(&self) -> bool {
-        self.identity.is_none() && !self.record.partition_key.is_empty()
-    }
-}
-
-enum Outcome {
-    Stored(Arc<str>, Arc<str>),
-    Failed(Error),
-    /// Not written, because an earlier entry with its key failed.
-    Blocked,
-}
-
-struct Round<T> {
-    /// The number of the first entry. The others follow without gaps.
-    first_number: u64,
-    records: Vec<Pending<T>>,
-    /// Each entry's number of records, and its outcome.
-    entries: Vec<(usize, Option<Outcome>)>,
-    outcomes_missing: usize,
-    sent_at: Monotonic,
-    /// When its last outcome arrived.
-    completed_at: Option<Monotonic>,
-}
-
-struct Lane<T> {
-    start: HashKey,
-    waiting: VecDeque<Pending<T>>,
-    waiting_bytes: usize,
-    round: Option<Round<T>>,
-    /// The records of each entry that must be sent again.
-    resends: VecDeque<Vec<Pending<T>>>,
-    /// No entry of `round` or `resends` has a lower number of the producer's own writer.
-    numbered_from: u64,
-    failed_rounds: u32,
-    paused_until: Monotonic,
-}
-
-impl<T> Lane<T> {
-    fn new(start: HashKey) -> Self {
-        Lane {
-            start,
-            waiting: VecDeque::new(),
-            waiting_bytes: 0,
-            round: None,
-            resends: VecDeque::new(),
-            numbered_from: 0,
-            failed_rounds: 0,
-            paused_until: Monotonic::ZERO,
-        }
-    }
-
-    fn pop(&mut self) -> Option<Pending<T>> {
-        self.waiting.pop_front().inspect(|pending| self.waiting_bytes -= part_bytes(&pending.record))
-    }
-
-    /// The record to send next.
-    fn first(&self) -> Option<&Pending<T>> {
-        self.resends.front().map_or(self.waiting.front(), |entry| entry.first())
-    }
-
-    /// Removes that record, with the others of its entry.
-    fn pop_first(&mut self) -> Option<Vec<Pending<T>>> {
-        self.resends.pop_front().or_else(|| self.pop().map(|pending| vec![pending]))
-    }
-
-    /// Whether an entry was sent and has no final result.
-    fn has_entries(&self) -> bool {
-        self.round.is_some() || !self.resends.is_empty()
-    }
-
-    /// Takes back the unwritten part of a round.
-    fn requeue(&mut self, resends: Vec<Vec<Pending<T>>>, misrouted: Vec<Pending<T>>) {
-        resends.into_iter().rev().for_each(|entry| self.resends.push_front(entry));
-        if !misrouted.is_empty() {
-            self.waiting_bytes += misrouted.iter().map(|pending| part_bytes(&pending.record)).sum::<usize>();
-            self.waiting.extend(misrouted.into_iter().map(|pending| Pending { identity: None, ..pending }));
-            self.waiting.make_contiguous().sort_by_key(|pending| pending.id);
-        }
-    }
 }
 
 /// A batch that is being filled.
