@@ -380,8 +380,8 @@ impl<T> Batcher<T> {
         Some(since.plus(limit))
     }
 
-    /// When the lane may start its next round.
-    fn due_at(&self, lane: &Lane<T>) -> Option<Monotonic> {
+    /// When the lane may start its next round, if its records wait for `buffer_time`.
+    fn due_at(&self, lane: &Lane<T>, buffer_time: Duration) -> Option<Monotonic> {
         let first = lane.first().filter(|_| lane.round.is_none())?;
         if !lane.resends.is_empty() {
             return Some(lane.paused_until);
@@ -390,8 +390,14 @@ impl<T> Batcher<T> {
             return None;
         }
         let is_urgent = first.id < self.flush_before || lane.waiting_bytes >= self.config.max_aggregate_bytes;
-        let filled_at = if is_urgent { Monotonic::ZERO } else { first.put_at.plus(self.config.max_buffer_time) };
+        let filled_at = if is_urgent { Monotonic::ZERO } else { first.put_at.plus(buffer_time) };
         Some(filled_at.max(lane.paused_until))
+    }
+
+    /// Whether only its buffer time has made the lane due.
+    fn has_waited_out(&self, lane: &Lane<T>, now: Monotonic) -> bool {
+        let is_due = |buffer_time| self.due_at(lane, buffer_time).is_some_and(|at| at <= now);
+        is_due(self.config.max_buffer_time) && !is_due(Duration::MAX)
     }
 
     fn may_send(&self) -> bool {
@@ -401,7 +407,7 @@ impl<T> Batcher<T> {
     /// The next time at which [`Self::advance`] or [`Self::take`] has work without another event.
     pub fn wakes_at(&self) -> Option<Monotonic> {
         let may_send = self.may_send() && !self.is_starved;
-        let times = |lane| [self.expires_at(lane), self.due_at(lane).filter(|_| may_send)];
+        let times = |lane| [self.expires_at(lane), self.due_at(lane, self.config.max_buffer_time).filter(|_| may_send)];
         self.lanes.iter().flat_map(times).flatten().min()
     }
 
@@ -410,8 +416,11 @@ impl<T> Batcher<T> {
         let batch = ProduceBatch { batch: self.next_number, ..ProduceBatch::default() };
         let mut outgoing = Outgoing { batch, writers: HashMap::new() };
         self.is_starved = false;
+        // With a timer for each lane, a steady trickle would leave in many small batches, and each costs a log entry.
+        let leave_together = self.lanes.iter().any(|lane| self.has_waited_out(lane, now));
+        let buffer_time = if leave_together { Duration::ZERO } else { self.config.max_buffer_time };
         for index in (self.cursor..self.lanes.len()).chain(0..self.cursor) {
-            if self.due_at(&self.lanes[index]).is_none_or(|at| at > now) {
+            if self.due_at(&self.lanes[index], buffer_time).is_none_or(|at| at > now) {
                 continue;
             }
             if !self.may_send() || !self.start_round(index, &mut outgoing, now) {

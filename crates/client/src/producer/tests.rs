@@ -341,3 +341,32 @@ fn a_new_call_gets_other_keys_at_once_and_the_same_key_after_the_old_call_has_re
     assert_eq!(keys(batcher.take(now)), ["key-1"]);
     assert!(!batcher.awaits_before(mark) && batcher.metrics.records_retried == 0);
 }
+
+fn take_count(batcher: &mut Batcher<u32>, millis: u64) -> usize {
+    let now = Monotonic::from_millis(millis);
+    batcher.advance(now);
+    batcher.take(now).map_or(0, |batch| batch.records.len())
+}
+
+#[test]
+fn the_buffer_time_of_one_lane_sends_the_others_too() {
+    let (mut batcher, _) = two_records();
+    batcher.push(user_record(2, 60, 10), None, 2, Monotonic::from_millis(15));
+    assert_eq!([19, 20].map(|millis| take_count(&mut batcher, millis)), [0, 3]);
+}
+
+#[test]
+fn a_full_lane_and_a_resend_leave_alone_and_a_paused_lane_stays() {
+    let mut batcher = Batcher::new(ProducerConfig { max_aggregate_bytes: 500, ..ProducerConfig::new("s") });
+    batcher.receive(grant());
+    batcher.push(user_record(0, 5, 600), None, 0, Monotonic::ZERO);
+    batcher.push(user_record(1, 60, 10), None, 1, Monotonic::ZERO);
+    assert_eq!(take_count(&mut batcher, 0), 1, "the full lane");
+
+    let failed = ProduceFailed { number: 1, error: Some(error("ServiceUnavailable")), blocked_by: None };
+    batcher.receive(ProduceResponse { failed: vec![failed], ..Default::default() });
+    assert_eq!(take_count(&mut batcher, 20), 1, "the lane that is not paused");
+
+    batcher.push(user_record(2, 30, 10), None, 2, Monotonic::from_millis(65));
+    assert_eq!(take_count(&mut batcher, 70), 1, "the resend");
+}
