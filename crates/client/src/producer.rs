@@ -3,6 +3,7 @@
 mod batcher;
 mod driver;
 mod lane;
+mod progress;
 #[cfg(test)]
 mod tests;
 mod writer;
@@ -73,7 +74,11 @@ pub struct Stored {
 /// How long a producer retries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Retry {
-    /// Retry transient errors for this long. Waiting behind records that are being written does not count.
+    /// Retry transient errors for this long. Waiting behind records that are being written does not count, so the
+    /// time starts again whenever a throttling shard accepts a record of this producer.
+    ///
+    /// A record that may have been written is resent for at most 100 s, or for this time if it is longer. After that, the
+    /// cluster might not recognise it.
     For(Duration),
     /// Retry until the record is written, even while the stream is missing or access is denied. Only an invalid record
     /// fails.

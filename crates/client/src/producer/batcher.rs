@@ -11,6 +11,7 @@
 //! waits for a new list of shards. The lanes follow the new list once no entry is unfinished.
 
 use super::lane::{Lane, Outcome, Pending, Round};
+use super::progress::{ShardProgress, throttling_shard};
 use super::{ProducerConfig, ProducerMetrics, Retry, Stored, UserRecord, Writer};
 use crate::aggregation::{self, ENVELOPE_BYTES, part_bytes};
 use crate::proto::{self, ProduceBatch, ProduceRecord, ProduceWriter, PutEntry};
@@ -101,6 +102,7 @@ pub(super) struct Batcher<T> {
     /// Records with lower IDs do not wait for their batch to fill.
     flush_before: u64,
     stored_at: Monotonic,
+    progress: ShardProgress,
     pub results: Vec<(T, Result<Stored, Error>)>,
     pub metrics: ProducerMetrics,
 }
@@ -122,6 +124,7 @@ impl<T> Batcher<T> {
             next_number: 1,
             flush_before: 0,
             stored_at: Monotonic::ZERO,
+            progress: ShardProgress::default(),
             results: Vec::new(),
             metrics: ProducerMetrics::default(),
         }
@@ -134,7 +137,16 @@ impl<T> Batcher<T> {
             None if record.partition_key.is_empty() => WriterId(0).spread(self.next_id),
             None => aggregation::hash_key(&record.partition_key),
         };
-        self.enqueue(Pending { id: self.next_id, record, identity, hash, put_at: now, failing_since: None, waiter });
+        self.enqueue(Pending {
+            id: self.next_id,
+            record,
+            identity,
+            hash,
+            put_at: now,
+            failing_since: None,
+            unconfirmed_since: None,
+            waiter,
+        });
         self.next_id += 1;
         self.metrics.records_pending += 1;
     }
@@ -213,13 +225,20 @@ impl<T> Batcher<T> {
                 self.set_outcome(failed.number, Outcome::Blocked);
             } else {
                 to_acknowledge.push(failed.number);
-                self.set_outcome(failed.number, Outcome::Failed(latest::error(&failed.error.unwrap_or_default())));
+                let outcome = match latest::error(&failed.error.unwrap_or_default()) {
+                    error if error.kind() == ErrorKind::UnknownOutcome => Outcome::Unknown(error),
+                    error => Outcome::Failed(error),
+                };
+                self.set_outcome(failed.number, outcome);
             }
         }
         to_acknowledge
     }
 
     fn set_outcome(&mut self, number: u64, outcome: Outcome) {
+        if let Outcome::Stored(shard_id, _) = &outcome {
+            self.progress.note_stored(shard_id);
+        }
         let Some((_, lane)) = self.rounds.range(..=number).next_back() else { return };
         let Some(round) = &mut self.lanes[*lane].round else { return };
         if let Some((_, slot @ None)) = round.entries.get_mut((number - round.first_number) as usize) {
@@ -245,7 +264,7 @@ impl<T> Batcher<T> {
         self.credits = Credits::default();
         for round in self.lanes.iter_mut().filter_map(|lane| lane.round.as_mut()) {
             for (_, outcome) in &mut round.entries {
-                outcome.get_or_insert_with(|| Outcome::Failed(error.clone()));
+                outcome.get_or_insert_with(|| Outcome::Unknown(error.clone()));
             }
             round.outcomes_missing = 0;
         }
@@ -265,6 +284,7 @@ impl<T> Batcher<T> {
 
     /// Settles complete rounds, expires records and changes the lanes. Call it after every event.
     pub fn advance(&mut self, now: Monotonic) {
+        self.progress.advance(now);
         for index in 0..self.lanes.len() {
             if let Some(round) = self.lanes[index].round.as_mut().filter(|round| round.outcomes_missing == 0) {
                 round.completed_at.get_or_insert(now);
@@ -297,6 +317,9 @@ impl<T> Batcher<T> {
         let (mut records, mut has_failed) = (round.records.into_iter(), false);
         let (mut resends, mut misrouted) = (Vec::<Vec<_>>::new(), Vec::new());
         for (count, outcome) in round.entries {
+            if matches!(outcome, Some(Outcome::Unknown(_))) {
+                records.as_mut_slice()[0].unconfirmed_since.get_or_insert(round.sent_at);
+            }
             let covers =
                 |range: &HashKeyRange| records.as_slice()[..count].iter().all(|record| range.contains(record.hash));
             let result = match outcome {
@@ -316,12 +339,15 @@ impl<T> Batcher<T> {
                     records.as_mut_slice()[0].identity = None;
                     None
                 }
-                Some(Outcome::Failed(error)) if self.config.retry.applies_to(&error) => {
+                Some(Outcome::Failed(error) | Outcome::Unknown(error)) if self.config.retry.applies_to(&error) => {
+                    if let Some(shard_id) = throttling_shard(&error) {
+                        self.lanes[index].throttled_by = Some(shard_id);
+                    }
                     self.metrics.last_error = Some(error);
                     has_failed = true;
                     None
                 }
-                Some(Outcome::Failed(error)) => Some(Err(error)),
+                Some(Outcome::Failed(error) | Outcome::Unknown(error)) => Some(Err(error)),
                 Some(Outcome::Blocked) | None => None,
             };
             let records = records.by_ref().take(count);
@@ -331,6 +357,7 @@ impl<T> Batcher<T> {
             };
             if result.is_ok() {
                 self.stored_at = now;
+                self.lanes[index].stored_at = now;
                 self.metrics.kinesis_records_stored += 1;
                 self.metrics.last_error.take_if(|_| !has_failed);
             }
@@ -345,6 +372,7 @@ impl<T> Batcher<T> {
         }
         let lane = &mut self.lanes[index];
         lane.requeue(resends, misrouted);
+        lane.throttled_by.take_if(|_| lane.resends.is_empty());
         lane.paused_until = if has_failed { now + PAUSE * (1 << lane.failed_rounds.min(5)) } else { now };
         lane.failed_rounds = if has_failed { lane.failed_rounds.saturating_add(1) } else { 0 };
     }
@@ -368,16 +396,20 @@ impl<T> Batcher<T> {
     /// When the lane's oldest record fails, unless the server owes its result.
     fn expires_at(&self, lane: &Lane<T>) -> Option<Monotonic> {
         let Retry::For(limit) = self.config.retry else { return None };
-        let since = match (&lane.round, lane.first()) {
-            (Some(round), _) => round.completed_at?,
-            (None, first) => {
-                // A record that has not failed may be waiting for the credits of a slow round.
-                let first = first.filter(|first| first.failing_since.is_some() || self.rounds.is_empty())?;
-                let due_at = first.put_at.plus(self.config.max_buffer_time);
-                first.failing_since.unwrap_or(due_at.max(self.stored_at))
+        if let Some(round) = &lane.round {
+            return Some(round.completed_at?.plus(limit));
+        }
+        let first = lane.first()?;
+        let since = match first.failing_since {
+            Some(since) => {
+                let shard_stored_at = lane.throttled_by.as_ref().and_then(|shard| self.progress.stored_at(shard));
+                since.max(lane.stored_at).max(shard_stored_at.unwrap_or(since))
             }
+            // A record that has not failed may be waiting for the credits of a slow round.
+            None if !self.rounds.is_empty() => return None,
+            None => first.put_at.plus(self.config.max_buffer_time).max(self.stored_at),
         };
-        Some(since.plus(limit))
+        Some(since.plus(limit).min(first.resends_end_at(self.config.retry)))
     }
 
     /// When the lane may start its next round, if its records wait for `buffer_time`.
@@ -449,7 +481,9 @@ impl<T> Batcher<T> {
         while self.credits.entries > 0 && (outgoing.batch.records.len() as i64) < BATCH_ENTRIES_MAX {
             let at = records.len();
             if is_resend {
-                let entry = self.lanes[index].resends.pop_front_if(|entry| self.credits.cover(entry));
+                let entry = self.lanes[index].resends.pop_front_if(|entry| {
+                    self.credits.cover(entry) && now < entry[0].resends_end_at(self.config.retry)
+                });
                 records.extend(entry.into_iter().flatten());
             } else {
                 let count = self.entry_length(&self.lanes[index].waiting, &earlier);

@@ -1,12 +1,16 @@
 //! The records of one range of hash keys: waiting, in flight, or to be sent again.
 
-use super::UserRecord;
 use super::batcher::Identity;
+use super::{Retry, UserRecord};
 use crate::Error;
 use crate::aggregation::part_bytes;
 use anabranch_types::{HashKey, Monotonic};
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// The deduplication window of a busy cluster, two minutes, less the time that a resend may take.
+const RESEND_WINDOW: Duration = Duration::from_secs(100);
 
 pub(super) struct Pending<T> {
     /// Increases with each record.
@@ -18,6 +22,8 @@ pub(super) struct Pending<T> {
     pub put_at: Monotonic,
     /// The start of its first failed attempt.
     pub failing_since: Option<Monotonic>,
+    /// The start of its first attempt with an unknown outcome. Set on the first record of an entry.
+    pub unconfirmed_since: Option<Monotonic>,
     pub waiter: T,
 }
 
@@ -26,11 +32,21 @@ impl<T> Pending<T> {
     pub fn can_aggregate(&self) -> bool {
         self.identity.is_none() && !self.record.partition_key.is_empty()
     }
+
+    /// From when a resend could store the record twice. A longer retry time is the caller's choice of that risk.
+    pub fn resends_end_at(&self, retry: Retry) -> Monotonic {
+        match (self.unconfirmed_since, retry) {
+            (Some(since), Retry::For(limit)) => since.plus(limit.max(RESEND_WINDOW)),
+            _ => Monotonic::MAX,
+        }
+    }
 }
 
 pub(super) enum Outcome {
     Stored(Arc<str>, Arc<str>),
     Failed(Error),
+    /// It may have been written.
+    Unknown(Error),
     /// Not written, because an earlier entry with its key failed.
     Blocked,
 }
@@ -58,6 +74,10 @@ pub(super) struct Lane<T> {
     pub numbered_from: u64,
     pub failed_rounds: u32,
     pub paused_until: Monotonic,
+    /// When a round last stored a record.
+    pub stored_at: Monotonic,
+    /// The shard that last throttled it, until it has nothing to resend.
+    pub throttled_by: Option<String>,
 }
 
 impl<T> Lane<T> {
@@ -71,6 +91,8 @@ impl<T> Lane<T> {
             numbered_from: 0,
             failed_rounds: 0,
             paused_until: Monotonic::ZERO,
+            stored_at: Monotonic::ZERO,
+            throttled_by: None,
         }
     }
 
@@ -98,7 +120,11 @@ impl<T> Lane<T> {
         resends.into_iter().rev().for_each(|entry| self.resends.push_front(entry));
         if !misrouted.is_empty() {
             self.waiting_bytes += misrouted.iter().map(|pending| part_bytes(&pending.record)).sum::<usize>();
-            self.waiting.extend(misrouted.into_iter().map(|pending| Pending { identity: None, ..pending }));
+            self.waiting.extend(misrouted.into_iter().map(|pending| Pending {
+                identity: None,
+                unconfirmed_since: None,
+                ..pending
+            }));
             self.waiting.make_contiguous().sort_by_key(|pending| pending.id);
         }
     }

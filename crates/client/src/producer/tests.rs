@@ -370,3 +370,64 @@ fn a_full_lane_and_a_resend_leave_alone_and_a_paused_lane_stays() {
     batcher.push(user_record(2, 30, 10), None, 2, Monotonic::from_millis(65));
     assert_eq!(take_count(&mut batcher, 70), 1, "the resend");
 }
+
+/// Every 10 s, shard 0 stores the oldest record that it gets, and throttles the others. `fault` can choose another error
+/// for a record. Returns each record that failed, and the second of its failure.
+fn throttle(keys: &[u64], fault: impl Fn(u32, u64) -> Option<latest::Error>) -> Vec<(u32, u64)> {
+    let mut batcher = Batcher::new(ProducerConfig::new("s"));
+    for (id, key) in (0..).zip(keys) {
+        batcher.push(user_record(id, *key, 10), None, id, Monotonic::ZERO);
+    }
+    batcher.receive(grant());
+    let mut failures = Vec::new();
+    for second in (10..500).step_by(10) {
+        let now = Monotonic::from_secs(second);
+        batcher.advance(now);
+        let sent = batcher.take(now).into_iter().flat_map(|batch| batch.records);
+        let id_of = |entry: PutEntry| u32::from_be_bytes(*entry.data.first_chunk().expect("a number"));
+        let numbers: BTreeMap<_, _> = sent.map(|it| (id_of(it.entry.expect("an entry")), it.number)).collect();
+
+        let mut response = grant();
+        for (id, number) in numbers {
+            match fault(id, second).or((!response.stored.is_empty()).then(|| throttled_by(0))) {
+                None => response.stored.push(ProduceStored { number, shard_id: "0".into(), ..Default::default() }),
+                error => response.failed.push(ProduceFailed { number, error, blocked_by: None }),
+            }
+        }
+        batcher.receive(response);
+        batcher.advance(now);
+        failures.extend(batcher.results.drain(..).filter(|(_, result)| result.is_err()).map(|(id, _)| (id, second)));
+    }
+    assert_eq!(batcher.metrics.records_pending, 0);
+    failures
+}
+
+fn throttled_by(shard: u32) -> latest::Error {
+    let message = format!("Rate exceeded for shard {shard} in stream s under account 0.");
+    latest::Error { message, ..error("ProvisionedThroughputExceededException") }
+}
+
+#[test]
+fn no_lane_gives_up_while_its_shard_accepts_records() {
+    for seed in 0..30 {
+        let random = SeededRandom::new(seed);
+        let keys = [(); 30].map(|()| random.u64() % (1 + seed));
+        assert_eq!(throttle(&keys, |_, _| None), [], "seed {seed}");
+    }
+}
+
+#[test]
+fn the_progress_of_another_shard_does_not_extend_the_retries() {
+    for fault in [error("ServiceUnavailable"), throttled_by(1)] {
+        assert_eq!(throttle(&[60, 5, 5, 5, 5, 5, 5, 5], |id, _| (id == 0).then(|| fault.clone())), [(0, 40)]);
+    }
+}
+
+#[test]
+fn a_record_that_may_be_stored_is_not_resent_after_the_window_despite_progress() {
+    let fault = |id: u32, second: u64| {
+        assert!(id != 15 || second < 110, "resent at {second} s");
+        ([5, 15].contains(&id) && second == 10).then(|| error("InternalFailure"))
+    };
+    assert_eq!(throttle(&[5; 20], fault), [(15, 150)]);
+}
