@@ -18,9 +18,8 @@ const LIFETIME_HEADER: &str = "anabranch-connection-lifetime-ms";
 /// 3.1186.0 reports this number.
 const JAVASCRIPT_MINOR_MIN: u32 = 1185;
 /// Parts of the `User-Agent` of the other clients that are known to do so: the AWS SDKs for Java and Go, and the official
-/// gRPC libraries. Most of those are built on the C core.
-const TOLERANT_AGENTS: [&str; 7] =
-    ["aws-sdk-java/", "aws-sdk-go", "grpc-c/", "grpc-go/", "grpc-java-", "grpc-node-js/", "grpc-dotnet/"];
+/// gRPC libraries for Go, Java and the languages that use the C core.
+const TOLERANT_AGENTS: [&str; 5] = ["aws-sdk-java/", "aws-sdk-go", "grpc-c/", "grpc-go/", "grpc-java-"];
 
 pub(super) struct Lifetime {
     millis: u64,
@@ -85,6 +84,7 @@ impl Lifetime {
 /// Whether a client is known to finish its open calls after a graceful GOAWAY, and to reconnect for the next. Many do not:
 ///
 /// - tonic queues its next call on the old connection, and cancels it. Our client follows [`LIFETIME_HEADER`] instead.
+/// - grpc-js fails its next keepalive ping, and drops its open calls.
 /// - httpx, grpclib and the Ruby SDK accept no response after it.
 /// - Older JavaScript SDKs destroy the connection with its open calls. By default they open one for each call anyway.
 ///

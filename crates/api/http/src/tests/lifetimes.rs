@@ -53,6 +53,7 @@ async fn goaway_comes_with_the_next_request_only_to_clients_that_are_known_to_to
         ("grpc-python/1.86.1 grpc-c/50.0.0 (linux; chttp2)", true),
         ("orders grpc-go/1.72.0", true),
         ("grpc-java-netty/1.72.0", true),
+        ("grpc-node-js/1.14.7", false),
         ("aws-sdk-js/3.600.0 ua/2.0", false),
         ("aws-sdk-ruby3/3.211.0 ua/2.1", false),
         ("python-httpx/0.28.1", false),
