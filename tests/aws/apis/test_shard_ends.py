@@ -24,10 +24,11 @@ def a_reader_that_discards_the_page_without_an_iterator_gets_every_record_of_a_s
     for shard in closed:
         page = client.get_records(ShardIterator=reading.iterator(client, stream, shard))
         assert "ChildShards" not in page, "KCL rejects child shards together with an iterator"
+        assert page["MillisBehindLatest"] > 0, "a job that stops at 0 would miss the children"
         read += [record["Data"] for record in page["Records"]]
 
         end = client.get_records(ShardIterator=page["NextShardIterator"])
-        assert (end["Records"], end.get("NextShardIterator")) == ([], None)
+        assert (end["Records"], end.get("NextShardIterator"), end["MillisBehindLatest"]) == ([], None, 0)
         children.append(len(end["ChildShards"]))
     assert sorted(read) == sorted(record["Data"] for record in RECORDS * 2)
     assert children == [2, 1, 1]
@@ -40,3 +41,4 @@ def grpc_ends_a_shard_with_its_last_records(node, client, stream, shard):
     with grpc.insecure_channel(node.api.removeprefix("http://")) as channel:
         page = rpc.RecordsStub(channel).GetRecords(request)
     assert (len(page.records), len(page.child_shards), page.HasField("next_shard_iterator")) == (30, 2, False)
+    assert page.millis_behind_latest == 0
