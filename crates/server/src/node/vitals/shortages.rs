@@ -18,6 +18,8 @@ const LOG_INTERVAL: Duration = Duration::from_secs(60);
 const CHANGE_LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// A line leaves out the holders that have less than the largest divided by this.
 const NEGLIGIBLE_DIVISOR: u64 = 100;
+/// A client sees their rejections as throttling, which is healthy.
+const THROTTLING_POOLS: [&str; 3] = ["call_rates", "group_backlog", "scan_slots"];
 
 #[derive(Default)]
 pub(super) struct Shortages {
@@ -106,10 +108,10 @@ fn log(report: &PoolReport, [shortened, rejected, evicted]: [u64; 3], age: Durat
 /// The events that cost a client its request. Other pools evict what is idle.
 fn failures(report: &PoolReport) -> u64 {
     let [_, rejected, evicted] = report.counts;
-    match report.unit {
-        PoolUnit::Calls => 0,
-        _ if report.name == REQUEST_MEMORY => rejected + evicted,
-        PoolUnit::Bytes | PoolUnit::Slots => rejected,
+    match report.name {
+        name if THROTTLING_POOLS.contains(&name) => 0,
+        REQUEST_MEMORY => rejected + evicted,
+        _ => rejected,
     }
 }
 
@@ -173,7 +175,9 @@ mod tests {
         let seconds = |is_exhausted| Vec::from_iter((11..=14).map(|second| (second, is_exhausted)));
         assert_eq!(short("slots", PoolUnit::Slots, |at| [0, rising(at), 0]), seconds(true));
         assert_eq!(short("slots", PoolUnit::Slots, |at| [rising(at), 1, rising(at)]).last(), Some(&(14, false)));
-        assert_eq!(short("rates", PoolUnit::Calls, |at| [0, rising(at), 0]), seconds(false));
+        assert_eq!(short("group_backlog", PoolUnit::Bytes, |at| [0, rising(at), 0]), seconds(false));
+        assert_eq!(short("scan_slots", PoolUnit::Slots, |at| [0, rising(at), 0]), seconds(false));
+        assert_eq!(short("call_rates", PoolUnit::Calls, |at| [0, rising(at), 0]), seconds(false));
         assert_eq!(short(REQUEST_MEMORY, PoolUnit::Bytes, |at| [0, 0, rising(at)]), seconds(true));
         assert_eq!(short("slots", PoolUnit::Slots, |at| [0, at.min(9), 0]), []);
         assert_eq!(short("slots", PoolUnit::Slots, |at| [0, at / 5, 0]), []);
