@@ -19,6 +19,11 @@ use stopwatch::Lap;
 
 /// A group without records ticks at the first check after this time. Only a shutdown can lose the time between ticks.
 const IDLE_TIME: Duration = Duration::from_secs(45);
+/// The time between ticks on a full disk, unless a record is due.
+const FULL_DISK_TIME: Duration = Duration::from_secs(300);
+/// While the log is full, ticks are at least this fraction of that time apart. A year then takes 300 entries of the
+/// log's reserve, and a restart loses at most 3 % of the time.
+const FULL_LOG_DIVISOR: u32 = 32;
 /// How long a tick waits for the count of the records that queues lose by it.
 const COUNT_TIME: Duration = Duration::from_secs(10);
 /// The same while a call waits. It is well within the caller's timeout.
@@ -31,11 +36,12 @@ pub(crate) fn counts_running_time(replica: &LocalReplica) -> bool {
 }
 
 pub(crate) async fn tick_if_due(replica: &LocalReplica) -> Result<(), NodeError> {
-    let is_due = replica.is_leader() && !(can_wait(replica) && is_in_step(replica));
+    let log_full_for = replica.stopwatch().log_full_for(replica.group().check_space().is_err(), replica.monotonic());
+    let is_due = replica.is_leader() && !(can_wait(replica, log_full_for) && is_in_step(replica));
     if is_due { tick(replica, COUNT_TIME).await } else { Ok(()) }
 }
 
-fn can_wait(replica: &LocalReplica) -> bool {
+fn can_wait(replica: &LocalReplica, log_full_for: Duration) -> bool {
     let is_full = replica.check_space().is_err();
     let shared = replica.shared();
     let state = shared.state.read();
@@ -46,9 +52,14 @@ fn can_wait(replica: &LocalReplica) -> bool {
         return oldest.is_none() && elapsed < IDLE_TIME;
     }
 
-    // The rest of the log is for the entries that free space.
+    // The rest of the log is for the entries that free space. But a restart forgets the time that no tick has logged.
+    let is_recent = elapsed < pause_on_full_disk(log_full_for);
     let horizon = |of: &Stream| state.time_for(of.retention, elapsed, Some(of)).minus(of.retention);
-    oldest.is_none_or(|oldest| state.streams().all(|stream| horizon(stream) <= oldest))
+    oldest.is_none_or(|oldest| is_recent && state.streams().all(|stream| horizon(stream) <= oldest))
+}
+
+fn pause_on_full_disk(log_full_for: Duration) -> Duration {
+    FULL_DISK_TIME.max(log_full_for / FULL_LOG_DIVISOR)
 }
 
 /// Logs a gap at once, so that it precedes the caller's entry.
@@ -211,4 +222,19 @@ fn has_future_records(replica: &LocalReplica) -> bool {
 
 fn no_majority() -> NodeError {
     NodeError::unavailable("no clock reading from a majority of nodes")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_log_that_stays_full_for_a_year_gets_few_ticks() {
+        let stopwatch = stopwatch::Stopwatch::default();
+        let next = |now: &Monotonic| Some(*now + pause_on_full_disk(stopwatch.log_full_for(true, *now)));
+        let end = Monotonic::from_secs(365 * 24 * 3600);
+        let ticks = std::iter::successors(Some(Monotonic::ZERO), next).take_while(|now| *now < end).count();
+        assert!((250..=300).contains(&ticks), "{ticks}");
+        assert_eq!(pause_on_full_disk(stopwatch.log_full_for(false, end)), FULL_DISK_TIME);
+    }
 }

@@ -11,6 +11,7 @@ use std::time::Duration;
 pub(crate) struct Stopwatch {
     clock: OnceLock<Arc<dyn Clock>>,
     lap: Mutex<Option<Lap>>,
+    log_full_since: Mutex<Option<Monotonic>>,
     /// Held from a measurement until its tick is applied, because the group would reject a second tick.
     pub turn: tokio::sync::Mutex<()>,
 }
@@ -76,6 +77,13 @@ impl Stopwatch {
             lap.slowest_put = Some((arrival, now));
         }
         Some(*lap)
+    }
+
+    /// Notes whether the log is full `now`. Returns for how long each call has found it full.
+    pub fn log_full_for(&self, is_full: bool, now: Monotonic) -> Duration {
+        let mut since = self.log_full_since.lock();
+        *since = is_full.then(|| since.unwrap_or(now));
+        since.map_or(Duration::ZERO, |since| now.saturating_sub(since))
     }
 
     /// Starts the lap of this replica's own tick at its measurement, so that the time of its commit counts too.

@@ -5,6 +5,7 @@ use anabranch_catalog::{Catalog, RUNNING_TIME_LEVEL};
 use anabranch_cluster::{ClusterView, ExpiryCall, ExpiryReply, StorageNode, ViewWatch};
 use anabranch_runtime::{Env, SimulatedClock};
 use anabranch_store::MemoryStore;
+use anabranch_types::Timestamp;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,15 +15,20 @@ const MINUTE: Duration = Duration::from_secs(60);
 
 /// The leader, and two nodes with right clocks.
 async fn start(dir: &Path) -> World {
+    start_at(dir, START).await.with_shards().await
+}
+
+/// Replays the log in `dir` into an empty store.
+async fn start_at(dir: &Path, now: Timestamp) -> World {
     let view = ClusterView { map: Catalog::default().shard_map(), keys: None, feature_level: RUNNING_TIME_LEVEL };
-    let clock = Arc::new(SimulatedClock::starting_at(START));
-    let env = Env { clock: Arc::clone(&clock) as _, ..Env::simulated(START, 1) };
-    let others = [2, 3].map(|seed| Env::simulated(START, seed));
+    let clock = Arc::new(SimulatedClock::starting_at(now));
+    let env = Env { clock: Arc::clone(&clock) as _, ..Env::simulated(now, 1) };
+    let others = [2, 3].map(|seed| Env::simulated(now, seed));
     let store = Arc::new(MemoryStore::new());
     let mut world =
         World::start_with_view(Some(ViewWatch::new(view)), &others, env, dir, store, None, log_options()).await;
     world.clock = clock;
-    world.with_shards().await
+    world
 }
 
 async fn assert_lasts_one_retention(world: World) {
@@ -80,5 +86,22 @@ async fn slow_commits_lose_no_running_time() {
     let Ok(ExpiryReply::Horizon(horizon)) = world.storage.expiry(GROUP, call).await else { panic!("no horizon") };
     let late_ms = world.env.now().millis_since(horizon.plus(RETENTION));
     assert!(late_ms < 3_000, "{late_ms} ms");
+    world.crash().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn crashes_on_a_full_disk_do_not_stop_expiry() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut world = start(dir.path()).await;
+    world.put(1, FIRST, &["record"]).await;
+    for _ in 0..3 {
+        assert_eq!(world.texts(FIRST).await, ["record"]);
+        world.writable.reject("the disk is full".to_owned());
+        world.pass(RETENTION / 3 + MINUTE * 5).await;
+        let (_, now) = world.crash().await;
+        world = start_at(dir.path(), now).await;
+        world.settle().await;
+    }
+    assert_eq!(world.texts(FIRST).await, [""; 0]);
     world.crash().await;
 }
