@@ -91,7 +91,8 @@ impl Worker {
         let stream = node.call(span + RESPONSE_TIMEOUT, move |serving| async move {
             let forward = async {
                 let (context, lease_time) = (context(&serving, request), Some(LEASE_TIME));
-                let join = Consume { group: group(), worker_name, start: GroupStart::Oldest, lease_time };
+                let join =
+                    Consume { group: group(), worker_name, start: GroupStart::Oldest, lease_time, records_max: None };
                 let mut events = serving.coordination.consume(&context, join).await.ok()?;
                 while let Ok(event) = events.next().await? {
                     let mut parents = Vec::new();

@@ -32,6 +32,8 @@ pub struct Consume {
     pub start: GroupStart,
     /// Changes the group's lease time.
     pub lease_time: Option<Duration>,
+    /// The most records in a batch, at least 1. If it is absent, batches start small and grow.
+    pub records_max: Option<u32>,
 }
 
 /// One grant of a shard.

@@ -1,5 +1,6 @@
 //! Consumer groups: resolves names, validates requests and forwards them to the coordination group.
 
+mod batch_size;
 mod describe;
 mod gaps;
 mod kcl;
@@ -147,7 +148,7 @@ pub(crate) async fn consume(
         joined => joined?,
     };
     let Reply::Done(Some(worker)) = joined else { return Err(unexpected_reply()) };
-    Ok(session::start(gateway, context, group, worker))
+    Ok(session::start(gateway, context, group, worker, request.records_max))
 }
 
 pub(crate) async fn update(

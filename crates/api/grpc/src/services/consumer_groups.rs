@@ -65,7 +65,12 @@ pub(super) async fn consume(call: &Call, request: Request<ConsumeRequest>) -> St
     let permit = streaming::admit(call)?;
     let group = request.get_ref().group.clone();
     let reports_start = request.metadata().contains_key("anabranch-report-start");
-    let events = join(call, request.into_inner()).await.map_err(|error| error.to_status())?;
+    let mut request = request.into_inner();
+    // Every released Rust client sets that key. It renews on a timer, and `trigger` and `multilang` pass its batches on.
+    if reports_start && request.max_records == 0 {
+        request.max_records = u32::MAX;
+    }
+    let events = join(call, request).await.map_err(|error| error.to_status())?;
     call.bytes.release_all();
     let run = |messages| send_events(call.clone(), group, reports_start, events, messages);
     Ok(streaming::open(call, permit, "grpc_consume", run))

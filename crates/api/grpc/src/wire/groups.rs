@@ -65,6 +65,7 @@ pub(crate) fn consume_in(request: proto::ConsumeRequest) -> Result<Consume, Call
         worker_name: Some(name).filter(|name| !name.is_empty()),
         start: start_in(request.start)?.unwrap_or(GroupStart::Oldest),
         lease_time: lease_time.transpose()?,
+        records_max: Some(request.max_records).filter(|count| *count > 0),
     })
 }
 

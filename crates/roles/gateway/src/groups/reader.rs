@@ -14,7 +14,7 @@ use anabranch_api::{
 use anabranch_catalog::{Shard, StreamMap};
 use anabranch_cluster::{Attempt, ClusterView, NodeError, ReadRequest, ShardKey, SubscriptionRead};
 use anabranch_lease::Position;
-use anabranch_types::{Counter, Holder, MapVersion, RequestId, Timestamp, limits};
+use anabranch_types::{Counter, Holder, MapVersion, RequestId, Timestamp};
 use futures::SinkExt;
 use futures::channel::mpsc;
 use futures::future::{Either, select};
@@ -46,6 +46,8 @@ pub(super) struct Reader {
     pub lease: LeaseId,
     pub position: Position,
     pub reads: ShardReader,
+    /// The number of records in the last read, if it reached the batch size.
+    pub full_batch: Option<usize>,
     /// The reader ends after its current read once the session drops this token. Cancelling instead would reset one peer
     /// stream per lease at once.
     pub is_wanted: Weak<()>,
@@ -117,6 +119,10 @@ impl Reader {
             if sender.send(message).await.is_err() || is_last {
                 return;
             }
+            // Not at the read: only batches that the worker gets earlier may enlarge a batch.
+            if let Some(records) = self.full_batch.take() {
+                shared.batch_size.count_full_batch(records);
+            }
         }
     }
 
@@ -168,7 +174,7 @@ impl Reader {
 
     /// One read. The position moves only once its records can be delivered.
     async fn read(&mut self, not_before: Timestamp) -> Result<Option<GroupEvent>, ApiError> {
-        let Shared { gateway, context, group, batch_bytes_max, .. } = &*self.shared;
+        let Shared { gateway, context, group, batch_bytes_max, batch_size, .. } = &*self.shared;
         let stream = group.key.stream;
         let map = gateway.current_map(&group.map);
         let (map, shard) = known_shard(gateway, context, map, self.lease.shard).await?;
@@ -177,7 +183,7 @@ impl Reader {
             group: shard.group,
             shard: ShardKey { stream, shard: shard.id },
             from,
-            records_max: limits::GET_RECORDS_COUNT_MAX,
+            records_max: batch_size.records_max(),
             bytes_max: batch_bytes_max.load(Ordering::Relaxed),
             wait_max: READ_WAIT,
             subscription: Some(read_budget(self.group_id, self.lease.epoch.0)),
@@ -210,6 +216,7 @@ impl Reader {
             self.position = Position::Counter(last.counter.next());
             return Ok(Some(GroupEvent::Trimmed(self.lease, TrimGap::new(shard.epoch(), last))));
         }
+        self.full_batch = Some(reply.records.len()).filter(|count| *count >= read.records_max);
         let has_early = reply.records.first().is_some_and(|first| first.arrival < not_before);
         let mut records = encryption::decrypt_records(gateway, stream, &shard, read.holder(), &mut reply).await?;
         if has_early {

@@ -5,6 +5,7 @@
 //! holds at most one batch per lease.
 
 use super::Resolved;
+use super::batch_size::BatchSize;
 use super::reader::Reader;
 use crate::coordination::unexpected_reply;
 use crate::gateway::Gateway;
@@ -39,6 +40,7 @@ pub(super) struct Shared {
     pub context: RequestContext,
     pub group: Resolved,
     pub batch_bytes_max: AtomicU64,
+    pub batch_size: BatchSize,
     /// A reader needs one to pass a batch to the session.
     pub turns: Semaphore,
 }
@@ -64,13 +66,20 @@ struct Session {
     heartbeat_at: Monotonic,
 }
 
-pub(super) fn start(gateway: &Gateway, context: &RequestContext, group: Resolved, worker: WorkerId) -> GroupEvents {
+pub(super) fn start(
+    gateway: &Gateway,
+    context: &RequestContext,
+    group: Resolved,
+    worker: WorkerId,
+    records_max: Option<u32>,
+) -> GroupEvents {
     let context = RequestContext { deadline: Monotonic::MAX, ..context.clone() };
     let shared = Arc::new(Shared {
         gateway: gateway.clone(),
         context,
         group,
         batch_bytes_max: AtomicU64::new(0),
+        batch_size: BatchSize::new(records_max),
         turns: Semaphore::new(TURNS),
     });
     let (sender, receiver) = mpsc::channel(0);
@@ -181,6 +190,7 @@ impl Session {
         self.pending.extend(released.map(|(id, _)| GroupEvent::Released(id)));
         for (id, lease) in assigned() {
             let reader = self.leases.entry(id).or_insert_with(|| {
+                self.shared.batch_size.restart(assignment.lease_time);
                 let checkpoint = lease.position.checkpoint();
                 self.pending.push_back(GroupEvent::Granted {
                     lease: id,
@@ -197,6 +207,7 @@ impl Session {
                     lease: id,
                     position: lease.position,
                     reads: Default::default(),
+                    full_batch: None,
                     is_wanted,
                 };
                 spawn(&self.shared.gateway, reader.run(self.sender.clone()));
