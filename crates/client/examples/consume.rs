@@ -30,6 +30,10 @@ async fn process(mut lease: Lease, paid: Arc<Notify>) -> Result<(), Error> {
         match lease.next().await? {
             Event::Records(batch) => {
                 for record in batch.records {
+                    // Another worker may be waiting for the shard, or own it already.
+                    if lease.is_ending() {
+                        break;
+                    }
                     println!("processed {} {}", record.partition_key, String::from_utf8_lossy(&record.data));
                     lease.mark_processed(record.position());
                     if record.data == "pay" {

@@ -3,11 +3,13 @@
 mod lease;
 mod queue;
 mod session;
+mod tenure;
 
 pub use lease::{Event, Lease};
 
 use crate::{Client, Error, ErrorKind, Start};
 use anabranch_runtime::{OsRandom, Random};
+use std::num::NonZeroU32;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -40,6 +42,8 @@ pub struct ConsumerConfig {
     pub deaggregate: bool,
     /// Whether to log and count that records may have expired unread. Default: `true`.
     pub report_expiry: bool,
+    /// The most records in one [`Event::Records`], after de-aggregation. Default: as many as arrive together.
+    pub max_records: Option<NonZeroU32>,
 }
 
 impl ConsumerConfig {
@@ -55,13 +59,16 @@ impl ConsumerConfig {
             shard_buffer_bytes: 1 << 20,
             deaggregate: true,
             report_expiry: true,
+            max_records: None,
         }
     }
 }
 
 /// A worker of a consumer group. It yields one [`Lease`] for each shard that the server assigns to it.
 ///
-/// A background task renews the leases. After a failure it reports them as lost, and joins again without a time limit.
+/// A background task renews the leases. After a failure it requests their handover if they are still valid, and
+/// otherwise reports them as lost. It then joins again without a time limit.
+///
 /// Delivery is at least once: the next lease of a shard starts after its last checkpoint.
 #[derive(Debug)]
 pub struct Consumer {

@@ -10,10 +10,14 @@ use crate::record::{numeric, unpack};
 use crate::{Batch, Error, ErrorKind, Position, Record, Start, TrimGap, aggregation};
 use anabranch_types::HashKeyRange;
 use futures::future::BoxFuture;
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, UNIX_EPOCH};
 use tokio::sync::{Mutex, oneshot, watch};
+
+/// How often in a lease time a lease is confirmed while its events are late.
+const CONFIRMATIONS: u32 = 4;
 
 /// What happens next to a [`Lease`]. Every event but `Records` is final, and is repeated by later calls.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,7 +26,8 @@ pub enum Event {
     Records(Batch),
     /// All records of a closed shard were delivered. Call [`Lease::finish`], so that its children can start.
     ShardEnded,
-    /// Another worker is waiting for the shard. Checkpoint and call [`Lease::release`] within the lease time.
+    /// Another worker is waiting for the shard, or this one must join again. Checkpoint and call
+    /// [`Lease::release`] within the lease time.
     HandoverRequested,
     /// [`Consumer::shutdown`](super::Consumer::shutdown) was called. Checkpoint and call [`Lease::release`].
     ShutdownRequested,
@@ -49,6 +54,8 @@ pub struct Lease {
     start: Option<Start>,
     /// The records that are being de-aggregated, and their lag.
     received: Option<(Vec<proto::Record>, u64)>,
+    /// The records for the next batches, and their lag.
+    ready: (VecDeque<Record>, Duration),
     /// Reads the records that the session dropped, up to this sequence number.
     gap: Option<(Follower, String)>,
     expiry: Option<ExpiryWatch>,
@@ -85,6 +92,7 @@ impl Lease {
             // An empty batch checks the checkpoint for expiry, even if no record follows.
             received: Some((Vec::new(), 0)),
             expiry: group.config.report_expiry.then(|| ExpiryWatch::new(mark)),
+            ready: Default::default(),
             gap: None,
             trimmed: None,
             _held: held,
@@ -113,8 +121,9 @@ impl Lease {
         self.start
     }
 
-    /// Whether the next event is a request to release the lease, or its loss. Check it during a long batch.
+    /// Whether the next event is a request to release the lease, or its loss. Check it before each record.
     pub fn is_ending(&self) -> bool {
+        self.shared.stop_if_lapsed();
         self.shared.queue.borrow().stop.is_some()
     }
 
@@ -134,11 +143,10 @@ impl Lease {
     /// If the stream is deleted or access is denied. [`ErrorKind::Corrupt`] follows the last record before a corrupt
     /// range. The lease stays valid then: report the error and call this again, which waits until the range is skipped.
     pub async fn next(&mut self) -> Result<Event, Error> {
-        let mut queue = self.shared.queue.subscribe();
-        let stopped = async { queue.wait_for(|queue| queue.stop.is_some()).await.ok().and_then(|queue| queue.stop) };
+        let ending = self.ending();
         tokio::select! {
             biased;
-            stop = stopped => Ok(match stop {
+            () = ending => Ok(match self.shared.queue.borrow().stop {
                 Some(Stop::Handover) => Event::HandoverRequested,
                 Some(Stop::Shutdown) => Event::ShutdownRequested,
                 Some(Stop::Lost) | None => Event::LeaseLost,
@@ -149,6 +157,9 @@ impl Lease {
 
     async fn read(&mut self) -> Result<Event, Error> {
         loop {
+            if let Some(batch) = self.take_ready() {
+                return Ok(Event::Records(batch));
+            }
             if let Some((stored, _)) = &self.received {
                 let deaggregate = self.shared.group.config.deaggregate;
                 let has_aggregate = deaggregate && stored.iter().any(|record| aggregation::has_magic(&record.data));
@@ -167,11 +178,7 @@ impl Lease {
                 if let Some(checkpoint) = &self.initial_checkpoint {
                     records.drain(..checkpoint.count_processed(&records, deaggregate));
                 }
-                if !records.is_empty() {
-                    self.shared.group.has_delivered.store(true, Ordering::Relaxed);
-                    let shard_id = Arc::clone(&self.shard_id);
-                    return Ok(Event::Records(Batch { shard_id, records, lag: Duration::from_millis(lag) }));
-                }
+                self.ready = (records.into(), Duration::from_millis(lag));
             } else if let Some((follower, last)) = &mut self.gap {
                 let received = follower.next().await;
                 if received
@@ -213,6 +220,17 @@ impl Lease {
                 }
             }
         }
+    }
+
+    fn take_ready(&mut self) -> Option<Batch> {
+        let (ready, lag) = &mut self.ready;
+        let records = match self.shared.group.config.max_records.map(|count| count.get() as usize) {
+            _ if ready.is_empty() => return None,
+            Some(count) if count < ready.len() => ready.drain(..count).collect(),
+            _ => std::mem::take(ready).into(),
+        };
+        self.shared.group.has_delivered.store(true, Ordering::Relaxed);
+        Some(Batch { shard_id: Arc::clone(&self.shard_id), records, lag: *lag })
     }
 
     /// Ends a lease whose dropped records cannot be read again. The session has passed them, so it will not report them.
@@ -283,9 +301,27 @@ impl Shared {
         self.queue.send_modify(|queue| queue.stop(reason));
     }
 
-    fn stopped(&self, at_least: Stop) -> impl Future<Output = ()> + use<> {
+    /// After a pause of the process, the application can run before the session has noticed the lapse.
+    fn stop_if_lapsed(&self) {
+        let is_lost = self.queue.borrow().stop == Some(Stop::Lost);
+        if !is_lost && self.group.tenure.lock().has_lapsed() {
+            self.stop(Stop::Lost);
+        }
+    }
+
+    pub fn stopped(self: &Arc<Self>, at_least: Stop) -> impl Future<Output = ()> + use<> {
+        let shared = Arc::downgrade(self);
         let mut queue = self.queue.subscribe();
-        async move { drop(queue.wait_for(|queue| queue.stop >= Some(at_least)).await) }
+        async move {
+            let mut stopped = std::pin::pin!(queue.wait_for(|queue| queue.stop >= Some(at_least)));
+            let checked = std::future::poll_fn(|context| {
+                if let Some(shared) = shared.upgrade() {
+                    shared.stop_if_lapsed();
+                }
+                stopped.as_mut().poll(context).map(drop)
+            });
+            checked.await;
+        }
     }
 
     fn processed(&self) -> Option<Position> {
@@ -302,25 +338,54 @@ impl Shared {
             if position.is_none() && release == Release::Unspecified {
                 return Ok(());
             }
-            let encode = |at: &Position| RecordPosition {
-                sequence_number: at.sequence_number.to_string(),
-                sub_sequence_number: at.sub_sequence_number,
-            };
-            let lease = Some(self.id.clone());
-            let request = CheckpointRequest { lease, position: position.as_ref().map(encode), release: release.into() };
-            let client = self.group.control();
-            let result = client.call(request, |c, request| async move { c.groups().checkpoint(request).await }).await;
-            match &result {
-                Ok(_) if release != Release::Unspecified => self.stop(Stop::Lost),
-                Ok(response) if response.revoked => self.stop(Stop::Handover),
-                Err(error) if error.kind() == ErrorKind::LeaseLost => self.stop(Stop::Lost),
-                _ => {}
-            }
-            result.map(|_| *stored = position.or(stored.take()))
+            self.send_checkpoint(position.as_ref(), release).await?;
+            *stored = position.or(stored.take());
+            Ok(())
         })
     }
 
-    async fn keep(self: Arc<Self>, mut dropped: oneshot::Receiver<()>) {
+    async fn send_checkpoint(&self, position: Option<&Position>, release: Release) -> Result<(), Error> {
+        let encode = |at: &Position| RecordPosition {
+            sequence_number: at.sequence_number.to_string(),
+            sub_sequence_number: at.sub_sequence_number,
+        };
+        let lease = Some(self.id.clone());
+        let request = CheckpointRequest { lease, position: position.map(encode), release: release.into() };
+        let client = self.group.control();
+        let result = client.call(request, |c, request| async move { c.groups().checkpoint(request).await }).await;
+        match &result {
+            Ok(_) if release != Release::Unspecified => self.stop(Stop::Lost),
+            Ok(response) if response.revoked => self.stop(Stop::Handover),
+            Err(error) if error.kind() == ErrorKind::LeaseLost => self.stop(Stop::Lost),
+            _ => {}
+        }
+        result.map(drop)
+    }
+
+    /// Stops the lease if the server has revoked or ended it. Only a checkpoint reports that ahead of the events.
+    pub async fn confirm(&self) {
+        // An outage also fails the renewals, which end the lease.
+        drop(self.send_checkpoint(None, Release::Unspecified).await);
+    }
+
+    async fn keep(self: Arc<Self>, dropped: oneshot::Receiver<()>) {
+        tokio::select! {
+            () = self.store_until_released(dropped) => {}
+            () = self.confirm_while_events_are_late() => {}
+        }
+    }
+
+    async fn confirm_while_events_are_late(&self) {
+        loop {
+            let pause = self.group.tenure.lock().lease_time / CONFIRMATIONS;
+            tokio::time::sleep(pause).await;
+            if self.group.tenure.lock().are_events_late() {
+                self.confirm().await;
+            }
+        }
+    }
+
+    async fn store_until_released(self: &Arc<Self>, mut dropped: oneshot::Receiver<()>) {
         let interval = self.group.config.checkpoint_interval.map(|interval| interval.max(Duration::from_millis(1)));
         let mut lost = std::pin::pin!(self.stopped(Stop::Lost));
         loop {

@@ -3,6 +3,7 @@
 use super::ConsumerConfig;
 use super::lease::{Lease, Shared};
 use super::queue::{Item, Stop};
+use super::tenure::Tenure;
 use crate::chunks;
 use crate::client::Pauses;
 use crate::follower::{Followers, KEY_PAUSE};
@@ -31,6 +32,8 @@ const FULL_QUEUE_WAIT: Duration = Duration::from_millis(250);
 /// for handovers wait too.
 const BUSY_WAIT_DIVISOR: u32 = 5;
 const BUSY_WAIT_MAX: Duration = Duration::from_secs(2);
+/// The longest wait for the last checkpoints before the worker joins again. All its shards wait meanwhile.
+const WIND_DOWN_MAX: Duration = Duration::from_secs(30);
 /// How long leaving may take. If it fails, the leases expire.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The listings after which a shard that is missing from them counts as expired.
@@ -51,6 +54,7 @@ pub(super) struct Group {
     pub abandoned: watch::Sender<Option<Error>>,
     /// Whether the group existed without workers, so that records of shards without a checkpoint may have expired.
     pub was_unattended: bool,
+    pub tenure: Mutex<Tenure>,
     ranges: Mutex<HashMap<String, HashKeyRange>>,
     control: Mutex<Client>,
 }
@@ -109,6 +113,7 @@ impl Group {
         let call = self.followers.client.call(request, consume).await?;
         // Start at the endpoint that has just worked.
         *self.control.lock() = self.followers.client.detached();
+        *self.tenure.lock() = Tenure::new(call.membership.borrow().1);
         Ok(call)
     }
 }
@@ -152,6 +157,7 @@ pub(super) fn start(
             followers,
             was_unattended,
             abandoned: watch::Sender::default(),
+            tenure: Mutex::new(Tenure::new(Duration::ZERO)),
             ranges: Mutex::default(),
             control: Mutex::new(client.detached()),
         });
@@ -198,7 +204,7 @@ impl Session {
         let released = tokio::select! {
             biased;
             () = self.tasks.wait() => self.group.abandoned.borrow().clone().map_or(Ok(()), Err),
-            error = renew(client.clone(), call.membership.subscribe()) => Err(error),
+            error = renew(&self.group, call.membership.subscribe()) => Err(error),
             () = sleep(grace) => Err(Error::new(ErrorKind::TimedOut, "the leases were not released in time")),
         };
         self.leases.values().for_each(|lease| lease.stop(Stop::Lost));
@@ -217,9 +223,9 @@ impl Session {
                 Some(call) => {
                     group.abandoned.send_replace(None);
                     let mut abandoned = group.abandoned.subscribe();
-                    let renewing = renew(group.control(), call.membership.subscribe());
+                    let renewing = renew(&group, call.membership.subscribe());
                     tokio::select! {
-                        error = self.distribute(call) => error,
+                        error = self.serve(call) => error,
                         error = renewing => error,
                         _ = abandoned.changed() => Error::new(ErrorKind::LeaseLost, "a handover failed"),
                     }
@@ -248,6 +254,27 @@ impl Session {
                 pauses.reset();
             }
             sleep(pauses.next()).await;
+        }
+    }
+
+    /// Returns why the call has ended.
+    async fn serve(&mut self, call: &mut Call) -> Error {
+        let error = self.distribute(call).await;
+        if error.is_retryable() {
+            let (worker, lease_time) = call.membership.borrow().clone();
+            let _ = timeout(lease_time.min(WIND_DOWN_MAX), self.wind_down(worker)).await;
+        }
+        error
+    }
+
+    /// Leases outlive their call, for example when its node stops. Joining again would fence their last checkpoints.
+    async fn wind_down(&self, worker: Option<Worker>) {
+        if renew_once(&self.group, worker).await.is_err() {
+            return;
+        }
+        self.leases.values().for_each(|lease| lease.stop(Stop::Handover));
+        for lease in self.leases.values() {
+            lease.stopped(Stop::Lost).await;
         }
     }
 
@@ -310,10 +337,19 @@ impl Session {
     fn grant(&mut self, id: proto::Lease, checkpoint: Option<proto::RecordPosition>) {
         let epoch = id.epoch;
         let (lease, shared, task) = Lease::new(&self.group, id, checkpoint);
-        self.leases.insert(epoch, shared);
+        self.leases.insert(epoch, Arc::clone(&shared));
         self.tasks.spawn(task);
+
+        let granted = self.granted.clone();
         // A lease that the application cannot receive is dropped, which hands it over.
-        let _ = self.granted.try_send(Ok(lease));
+        let deliver = move || drop(granted.try_send(Ok(lease)));
+        if !self.group.tenure.lock().are_events_late() {
+            return deliver();
+        }
+        self.tasks.spawn(async move {
+            shared.confirm().await;
+            deliver();
+        });
     }
 
     fn wait_for_key(&self, id: &proto::Lease, error: &Error) {
@@ -327,6 +363,9 @@ impl Session {
         let (mut queue, bytes_max) = (lease.queue.subscribe(), self.group.config.shard_buffer_bytes);
         let until = Instant::now() + self.busy_wait_max.min(BUSY_WAIT_MAX);
         self.group.has_delivered.store(false, Ordering::Relaxed);
+        if queue.borrow().is_full(bytes_max) {
+            self.group.tenure.lock().hold_up();
+        }
         // In a replay, each shard waits for its turn. Dropping its records would read the whole stream twice.
         while timeout(FULL_QUEUE_WAIT, queue.wait_for(|queue| !queue.is_full(bytes_max))).await.is_err() {
             if !self.group.has_delivered.swap(false, Ordering::Relaxed) || Instant::now() >= until {
@@ -337,22 +376,26 @@ impl Session {
     }
 }
 
+async fn renew_once(group: &Group, worker: Option<Worker>) -> Result<(), Error> {
+    let request = RenewRequest { worker };
+    group.control().call(request, |c, request| async move { c.groups().renew(request).await }).await.map(drop)
+}
+
 /// Renews at once and then three times per lease time. Returns when the leases may have expired.
-async fn renew(client: Client, mut membership: watch::Receiver<(Option<Worker>, Duration)>) -> Error {
-    let mut renewed_at = Instant::now();
-    loop {
+async fn renew(group: &Group, mut membership: watch::Receiver<(Option<Worker>, Duration)>) -> Error {
+    while !group.tenure.lock().has_lapsed() {
         let (worker, lease_time) = membership.borrow_and_update().clone();
-        let (started, request) = (Instant::now(), RenewRequest { worker });
-        let call = client.call(request, |c, request| async move { c.groups().renew(request).await });
-        match timeout_at(renewed_at + lease_time, call).await {
-            Ok(Ok(_)) => renewed_at = started,
-            Ok(Err(error)) if error.is_retryable() => continue,
-            Ok(Err(error)) => return error,
-            Err(_) => return Error::new(ErrorKind::LeaseLost, LAPSED),
+        let sent_at = Instant::now();
+        let ends_at = group.tenure.lock().ends_at();
+        match timeout_at(ends_at, renew_once(group, worker)).await {
+            Ok(Ok(())) => group.tenure.lock().renew(sent_at, lease_time),
+            Ok(Err(error)) if !error.is_retryable() => return error,
+            _ => continue,
         }
         // A new lease time applies from now.
-        if timeout(lease_time / 3, membership.changed()).await.is_ok() {
-            renewed_at = Instant::now();
+        if timeout_at(sent_at + lease_time / 3, membership.changed()).await.is_ok() {
+            group.tenure.lock().renew(Instant::now(), membership.borrow().1);
         }
     }
+    Error::new(ErrorKind::LeaseLost, LAPSED)
 }

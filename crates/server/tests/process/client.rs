@@ -118,6 +118,23 @@ async fn a_handover_continues_inside_an_aggregated_record() {
 }
 
 #[tokio::test]
+async fn max_records_bounds_a_batch_inside_an_aggregated_record() {
+    let (_node, client, _data) = start();
+    let mut config = ProducerConfig::new("s");
+    config.aggregate = true;
+    config.max_buffer_time = Duration::MAX;
+    put(&Producer::new(&client, config), 0, 5, 10).await;
+
+    let mut config = ConsumerConfig::new("s", "group");
+    config.max_records = std::num::NonZeroU32::new(2);
+    let mut consumer = Consumer::join(&client, config).await.expect("it joins");
+    let [mut lease, _idle] = two_leases(&mut consumer).await;
+    for batch in [&[0, 1][..], &[2, 3], &[4]] {
+        assert_eq!(numbers(&take(&mut lease, 1).await), batch);
+    }
+}
+
+#[tokio::test]
 async fn a_missing_stream_fails_records_unless_they_are_retried_forever() {
     let (_node, client, _data) = start();
     let mut config = ProducerConfig::new("later");
