@@ -3,6 +3,9 @@
 use crate::output::{escape, escape_json, timestamp};
 use anabranch_client::{Batch, Record};
 use clap::{Args, ValueEnum, value_parser};
+use futures::FutureExt;
+use futures::future::{BoxFuture, pending};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde::Serialize;
 use std::fs::File;
 use std::io::{self, IsTerminal, Write};
@@ -19,6 +22,8 @@ use tokio_util::sync::CancellationToken;
 const ATOMIC_WRITE_BYTES: usize = 4_096;
 /// How long a stop waits for a blocked write.
 const WRITE_GRACE: Duration = Duration::from_secs(1);
+/// How often a full output checks whether its lines are still wanted.
+const FULL_OUTPUT_CHECK: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
 
 #[derive(Debug, Args)]
 pub(crate) struct PrintArgs {
@@ -26,7 +31,7 @@ pub(crate) struct PrintArgs {
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
     count: Option<u64>,
     /// Output format.
-    #[arg(long, value_name = "FORMAT", value_enum, default_value_t = Format::Data)]
+    #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t = Format::Data)]
     output: Format,
 }
 
@@ -87,8 +92,12 @@ impl Printer {
         Ok(Printer { stdout, is_terminal, format, remaining: u64::MAX, stop: stop.clone(), error: None })
     }
 
-    /// Returns the last record that was printed completely. It prints nothing after a stop.
-    pub async fn print<'a>(&mut self, batch: &'a Batch) -> Option<&'a Record> {
+    /// Returns the last record that was printed completely. It starts no line after a stop, or once `end` is complete.
+    pub async fn print<'a>(
+        &mut self,
+        batch: &'a Batch,
+        end: impl Future<Output = ()> + Send + 'static,
+    ) -> Option<&'a Record> {
         let records = batch.records.iter().take(self.remaining.try_into().unwrap_or(usize::MAX));
         let fields = |record: &'a Record| JsonRecord {
             shard_id: &batch.shard_id,
@@ -98,15 +107,20 @@ impl Printer {
             arrival: timestamp(record.arrival),
         };
         let lines = records.map(|record| self.line(&record.data, || fields(record))).collect();
-        let printed = self.print_lines(lines).await;
+        let printed = self.print_until(lines, end.boxed()).await;
         batch.records[..printed].last()
     }
 
     /// Returns how many of `lines` were printed completely.
     pub async fn print_lines(&mut self, lines: Vec<Vec<u8>>) -> usize {
+        self.print_until(lines, pending().boxed()).await
+    }
+
+    async fn print_until(&mut self, lines: Vec<Vec<u8>>, mut end: BoxFuture<'static, ()>) -> usize {
         let (stdout, stop, printed) = (Arc::clone(&self.stdout), self.stop.clone(), Arc::new(AtomicUsize::new(0)));
         let progress = Arc::clone(&printed);
-        let writing = tokio::task::spawn_blocking(move || write(&stdout, &lines, &stop, &progress));
+        let has_ended = move || stop.is_cancelled() || end.as_mut().now_or_never().is_some();
+        let writing = tokio::task::spawn_blocking(move || write(&stdout, &lines, has_ended, &progress));
         let result = tokio::select! {
             result = writing => result.unwrap_or_else(|error| Err(error.into())),
             () = async { self.stop.cancelled().await; tokio::time::sleep(WRITE_GRACE).await } => Ok(()),
@@ -146,9 +160,28 @@ impl Printer {
     }
 }
 
-/// Writes whole lines until the stop, and counts them in `printed`.
-fn write(mut stdout: &File, mut lines: &[Vec<u8>], stop: &CancellationToken, printed: &AtomicUsize) -> io::Result<()> {
-    while !lines.is_empty() && !stop.is_cancelled() {
+/// Waits briefly until a write would not block. A blocked write cannot be taken back when its lease ends.
+fn has_space(stdout: &File) -> bool {
+    let ready = poll(&mut [PollFd::new(stdout, PollFlags::OUT)], Some(&FULL_OUTPUT_CHECK));
+    // The write reports any other error.
+    !matches!(ready, Ok(0) | Err(rustix::io::Errno::INTR))
+}
+
+/// Writes whole lines until the end, and counts them in `printed`.
+fn write(
+    mut stdout: &File,
+    mut lines: &[Vec<u8>],
+    mut has_ended: impl FnMut() -> bool,
+    printed: &AtomicUsize,
+) -> io::Result<()> {
+    while !lines.is_empty() {
+        let is_writable = has_space(stdout);
+        if has_ended() {
+            break;
+        }
+        if !is_writable {
+            continue;
+        }
         let mut bytes = 0;
         let fitting = lines.iter().take_while(|line| {
             bytes += line.len();

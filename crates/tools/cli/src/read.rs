@@ -133,7 +133,7 @@ pub(crate) async fn tail(args: TailArgs) -> anyhow::Result<()> {
     }
     while let Some(Some(mut batch)) = stop.run_until_cancelled(reader.try_next()).await.transpose()? {
         surplus.remove_from(&mut batch);
-        printer.print(&batch).await;
+        printer.print(&batch, std::future::pending()).await;
     }
     if !args.has_end() && !stop.is_cancelled() {
         note(&format!("The shards are closed. `anabranch stream describe {}` shows their children.", args.stream));
@@ -192,7 +192,12 @@ async fn print_shard(mut lease: Lease, printer: Arc<Mutex<Printer>>, stop: Cance
         }
         match event? {
             Event::Records(batch) => {
-                let Some(last) = printer.lock().await.print(&batch).await else { continue };
+                let mut printer = tokio::select! {
+                    printer = printer.lock() => printer,
+                    () = lease.ending() => break,
+                };
+                let Some(last) = printer.print(&batch, lease.ending()).await else { continue };
+                drop(printer);
                 lease.mark_processed(last.position());
                 is_stored = lease.checkpoint(last.position()).await.is_ok();
             }
