@@ -4,12 +4,13 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ci-${{ github.ref }}
+  group: ci-${{ github.workflow }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
@@ -28,6 +29,10 @@ jobs:
       - uses: actions/setup-node@v7
         with:
           node-version: 22
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          cache: false
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
@@ -42,3 +47,6 @@ jobs:
           micromamba create --yes --prefix "$RUNNER_TEMP/deny" --channel conda-forge cargo-deny=0.19.0
           "$RUNNER_TEMP/deny/bin/cargo-deny" fetch db
       - run: .ci/run
+        env:
+          # The compiler's incremental state would not fit into the cache.
+          CARGO_INCREMENTAL: "0"

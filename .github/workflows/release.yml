@@ -13,6 +13,12 @@ env:
   RUSTUP_TOOLCHAIN: "1.95"
 
 jobs:
+  check:
+    uses: ./.github/workflows/ci.yml
+
+  full:
+    uses: ./.github/workflows/full.yml
+
   build:
     strategy:
       fail-fast: false
@@ -38,7 +44,7 @@ jobs:
           if-no-files-found: error
 
   assemble:
-    needs: build
+    needs: [check, full, build]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:

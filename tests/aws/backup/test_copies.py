@@ -167,7 +167,7 @@ def a_copy_names_the_last_backup_before_a_shortened_retention_or_a_trim(start_no
 def an_older_node_restores_no_copy_under_any_name(start_node, tmp_path, monkeypatch, is_release):
     Commands(start_node("--stream=orders:1").api).output("backup", "create", tmp_path / "backups")
     if is_release:
-        release = programs.setting("ANABRANCH_TEST_RELEASE_BIN", "the binary of the last release")
+        release = programs.last_release()
         monkeypatch.setenv("ANABRANCH_BIN", release)
     api = start_node("--feature-level=27").api
     monkeypatch.undo()

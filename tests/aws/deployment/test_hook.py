@@ -118,7 +118,7 @@ def install(tmp_path):
 
 
 def _last_release():
-    return programs.setting("ANABRANCH_TEST_RELEASE_BIN", "the binary of the last release")
+    return programs.last_release()
 
 
 def _expect_line(hook, text):

@@ -35,7 +35,7 @@ class Story:
         return Commands(self.node.api, **self.variables).output(*words)
 
     def run_release(self, *words: object) -> None:
-        release = programs.setting("ANABRANCH_TEST_RELEASE_BIN", "the binary of the last release")
+        release = programs.last_release()
         programs.run(release, *words, env=Commands(self.node.api, **self.variables).environment)
 
     def back_up(self) -> int:

@@ -36,6 +36,13 @@ def setting(name, meaning):
     return os.environ.get(name) or pytest.skip(f"set {name} to {meaning}")
 
 
+@functools.cache
+def last_release():
+    """The path of its binary. The first call on a machine can take minutes to build it."""
+    build = ["cargo", "xtask", "build", "--last-release"]
+    return os.environ.get("ANABRANCH_TEST_RELEASE_BIN") or subprocess.check_output(build, cwd=ROOT, text=True).strip()
+
+
 def helm():
     return _find("helm", f"kubernetes-helm-{HELM_VERSION}", "bin", "micromamba", _install_from_conda)
 

@@ -1,4 +1,4 @@
-"""How the test tiers count and reject skips."""
+"""How the test tiers select tests, and report skips and failures."""
 
 import os
 import re
@@ -14,6 +14,15 @@ def test_other_reason(): pytest.skip("no disk")
 @pytest.mark.skip(reason="later")
 def test_marked(): pass
 def test_partial(): warnings.warn("SKIPPED, no disks")
+"""
+FAILING = """
+import pytest
+@pytest.mark.parametrize("case", [1, 2])
+def test_listed(case): assert False
+@pytest.mark.parametrize("case", [1, 2])
+def test_listed_in_part(case): assert False
+@pytest.mark.slow
+def test_marked(): assert False
 """
 
 
@@ -39,3 +48,17 @@ def only_a_skip_whose_file_and_reason_are_listed_passes(tmp_path):
     failed = re.findall(r"FAILED in \w+: test_a.py::test_(\w+)", done.stdout)
     assert failed == ["other_reason", "marked", "partial"]
     assert "unlisted skip: test_b.py: no daemon" in done.stdout
+
+
+def each_test_is_in_one_tier_and_each_failure_is_appended_with_its_name(tmp_path):
+    (tmp_path / "test_c.py").write_text(FAILING)
+    (tmp_path / "test_d.py").write_text("def test_any(): assert False")
+    (tmp_path / "slow.txt").write_text("test_c.py::test_listed\ntest_c.py::test_listed_in_part[1] \r\ntest_d.py\n")
+
+    def failed(tier):
+        _pytest(tmp_path, f"--tier={tier}", f"--failures-to={tier}.failed")
+        return (tmp_path / f"{tier}.failed").read_text().splitlines()
+
+    assert failed("fast") == ["test_c.py::test_listed_in_part[2]"]
+    slow = [name.partition("::test_")[2] for name in failed("slow")]
+    assert slow == ["listed[1]", "listed[2]", "listed_in_part[1]", "marked", "any"]

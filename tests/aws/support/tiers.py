@@ -1,6 +1,7 @@
-"""A pytest plugin for the test tiers: it lists skips, rejects unlisted ones, and prints each failure as it happens."""
+"""A pytest plugin for the test tiers: it selects a tier's tests, and reports their skips and failures."""
 
 import gc
+import re
 from collections.abc import Generator
 from pathlib import Path
 
@@ -13,12 +14,17 @@ Report = pytest.TestReport | pytest.CollectReport
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--permitted-skips", type=Path, metavar="FILE", help="fail on a skip that FILE does not list")
     parser.addoption("--skips-to", type=Path, metavar="FILE", help="append the reason of each skip to FILE")
+    parser.addoption("--failures-to", type=Path, metavar="FILE", help="append the name of each failed test to FILE")
+    parser.addoption("--tier", choices=["fast", "slow"], help="select tests by slow.txt and the marker `slow`")
 
 
 def pytest_configure(config: pytest.Config) -> None:
     # At the default threshold, Python spends a tenth of its time on collections.
     gc.set_threshold(50_000)
     config.addinivalue_line("markers", "alone: a slow test that the full tier runs while no other test runs")
+    config.addinivalue_line("markers", "slow: a test that only the full tier runs")
+    if tier := config.getoption("tier"):
+        config.pluginmanager.register(TierFilter(config.rootpath, wants_slow=tier == "slow"))
     if listing := config.getoption("permitted_skips"):
         config.pluginmanager.register(SkipCheck(listing.resolve()))
         # A test that omits only some of its faults reports that with this warning.
@@ -27,6 +33,29 @@ def pytest_configure(config: pytest.Config) -> None:
         config.pluginmanager.register(FailurePrinter(config))
         if file := config.getoption("skips_to"):
             config.pluginmanager.register(SkipList(file.resolve()))
+        if file := config.getoption("failures_to"):
+            config.pluginmanager.register(FailureList(file.resolve(), config))
+
+
+class TierFilter:
+    """A test is slow if it has the marker `slow` or `alone`, or if slow.txt lists it or its file."""
+
+    def __init__(self, root: Path, wants_slow: bool) -> None:
+        self.listed = {line.strip() for line in (root / "slow.txt").read_text().splitlines()}
+        self.slow_files = {root / line for line in self.listed if line.endswith(".py")}
+        self.wants_slow = wants_slow
+
+    def pytest_ignore_collect(self, collection_path: Path) -> bool | None:
+        """Saves each process the import of a file whose tests it would deselect."""
+        return True if not self.wants_slow and collection_path in self.slow_files else None
+
+    def pytest_collection_modifyitems(self, config: pytest.Config, items: list[pytest.Item]) -> None:
+        config.hook.pytest_deselected(items=[item for item in items if self._is_slow(item) != self.wants_slow])
+        items[:] = [item for item in items if self._is_slow(item) == self.wants_slow]
+
+    def _is_slow(self, item: pytest.Item) -> bool:
+        is_listed = item.path in self.slow_files or bool({item.nodeid, item.nodeid.partition("[")[0]} & self.listed)
+        return is_listed or any(item.get_closest_marker(name) for name in ("slow", "alone"))
 
 
 def _skip_reason(report: Report) -> str | None:
@@ -72,6 +101,23 @@ class SkipCheck:
                 report.outcome = "failed"
                 report.longrepr = f"unlisted skip: {line}\nProvide what the test needs, or list it in {self.listing}."
         return report
+
+
+class FailureList:
+    """Writes one line for each failure, from which `cargo xtask test` prints the command that repeats it."""
+
+    def __init__(self, file: Path, config: pytest.Config) -> None:
+        self.file = file
+        self.config = config
+
+    def pytest_runtest_logreport(self, report: Report) -> None:
+        if report.failed:
+            # pytest-xdist appends the name of the test's group.
+            name = re.sub(r"@[\w-]+$", "", self.config.cwd_relative_nodeid(report.nodeid))
+            with self.file.open("a") as file:
+                print(name, file=file)
+
+    pytest_collectreport = pytest_runtest_logreport
 
 
 class FailurePrinter:

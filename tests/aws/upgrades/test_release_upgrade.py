@@ -30,7 +30,7 @@ SMALL = [f"small record {number} ".encode() * 8 for number in range(64)]
 
 @pytest.fixture
 def release():
-    return programs.setting("ANABRANCH_TEST_RELEASE_BIN", "the binary of the last release")
+    return programs.last_release()
 
 
 def _has_new_level(release):
@@ -99,6 +99,8 @@ def _write(member, name):
     anabranch.output("stream", "create", f"{name}-wide", "--shards", 32)
     small = [{"PartitionKey": str(number), "Data": data} for number, data in enumerate(SMALL)]
     assert client.put_records(StreamName=f"{name}-wide", Records=small)["FailedRecordCount"] == 0
+    # A confirmation is stored with each group's running time.
+    anabranch.output("node", "confirm-clock")
     tables = _tables(member)
     tables.create_table(
         TableName=name,
@@ -125,6 +127,7 @@ def _check(member, name, tokens):
     assert b"second" in anabranch.output("consume", name, "--group", "billing", "--count", 1)
     assert _tables(member).scan(TableName=name)["Items"] == [{"k": {"S": name}}]
     assert list(tiered.read(member.api, f"{name}-tiered")) == [b"kept"]
+    assert not anabranch.json("node", "confirm-clock", "--dry-run")["deleted"]
     storage = tiered.storage(member.api, f"{name}-tiered")
     assert (storage["cap_bytes"], storage["protected"]) == (2**30, True)
 

@@ -57,6 +57,10 @@ const SLOW_CHECKS: &[(&str, Check)] = &[
 /// The first check that failed.
 pub fn check(filter: &str, full: bool) -> anyhow::Result<()> {
     let checks = FAST_CHECKS.iter().chain(if full { SLOW_CHECKS } else { &[] });
+    let names = Vec::from_iter(checks.clone().map(|(name, _)| *name));
+    // Without `full`, the filter may come from `cargo test`, and name a test of another program.
+    ensure!(!full || names.iter().any(|name| name.contains(filter)), "{filter:?} matches none of {names:#?}");
+
     for (name, check) in checks.filter(|(name, _)| name.contains(filter)) {
         check().with_context(|| format!("test {name} ... FAILED"))?;
         println!("test {name} ... ok");

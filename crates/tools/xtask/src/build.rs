@@ -37,6 +37,8 @@ pub struct Builder<'a> {
     /// The directory of the shared library.
     rocksdb: Option<PathBuf>,
     target: PathBuf,
+    /// Cargo's build directory, which all checkouts share.
+    artifacts: PathBuf,
 }
 
 impl<'a> Builder<'a> {
@@ -45,19 +47,20 @@ impl<'a> Builder<'a> {
     pub fn new(workspace: &'a Workspace, profile: Profile) -> Builder<'a> {
         let rocksdb = if profile == Profile::Release { None } else { rocksdb::library(workspace) };
         let target = if rocksdb.is_some() { workspace.target().join("prebuilt") } else { workspace.target().into() };
-        Builder { workspace, profile, rocksdb, target }
+        let artifacts = env::var_os("CARGO_BUILD_BUILD_DIR").map_or_else(|| target.clone(), PathBuf::from);
+        Builder { workspace, profile, rocksdb, target, artifacts }
     }
 
     /// Cargo in the main workspace.
     pub fn cargo(&self) -> Command {
-        self.cargo_with(&self.target, self.flags())
+        self.sharing_cargo(&self.programs())
     }
 
     /// Cargo for `test`, and for `build --profile test`. Both then use this builder's profile.
     ///
     /// Cargo shares artifacts only within a profile's folder, and only `test` uses the folder of `dev`.
     pub fn test_cargo(&self) -> Command {
-        let mut cargo = self.sharing_cargo(&self.programs());
+        let mut cargo = self.cargo();
         cargo.env("CARGO_PROFILE_TEST_INHERITS", self.profile.name());
         cargo
     }
@@ -76,22 +79,25 @@ impl<'a> Builder<'a> {
     /// Cargo that writes only its programs below `programs`.
     fn sharing_cargo(&self, programs: &Path) -> Command {
         let mut cargo = self.cargo_with(programs, self.flags());
-        let shared = env::var_os("CARGO_BUILD_BUILD_DIR").unwrap_or_else(|| self.target.clone().into());
-        cargo.env("CARGO_BUILD_BUILD_DIR", shared);
+        cargo.env("CARGO_BUILD_BUILD_DIR", &self.artifacts);
         cargo
     }
 
     pub fn tooling_cargo(&self) -> Command {
-        let mut cargo = self.cargo_with(&self.target.join("tooling"), &[]);
+        let mut cargo = self.cargo_with(&self.checkout_folder().join("tooling"), &[]);
+        cargo.env("CARGO_BUILD_BUILD_DIR", self.target.join("tooling"));
         cargo.current_dir(self.workspace.root().join(TOOLING));
         cargo
     }
 
     fn cargo_with(&self, target: &Path, flags: &[&str]) -> Command {
-        let mut cargo = self.workspace.command("cargo");
+        let mut cargo = self.workspace.cargo();
         cargo.env("CARGO_TARGET_DIR", target);
         // Incremental state makes a first build much slower, and takes gigabytes.
-        cargo.env("CARGO_INCREMENTAL", env::var_os("CARGO_INCREMENTAL").unwrap_or_else(|| "0".into()));
+        let is_unoptimised = matches!(self.profile, Profile::Dev | Profile::Simulation);
+        let incremental = env::var_os("CARGO_INCREMENTAL").filter(|_| is_unoptimised);
+        cargo.env("CARGO_INCREMENTAL", incremental.unwrap_or_else(|| "0".into()));
+
         let inherited = env::var("RUSTFLAGS").unwrap_or_default();
         let mut flags: Vec<String> =
             inherited.split_whitespace().chain(flags.iter().copied()).map(Into::into).collect();
@@ -113,15 +119,17 @@ impl<'a> Builder<'a> {
 
     /// Separates the programs of profiles that share a folder.
     fn programs(&self) -> PathBuf {
-        match self.profile {
-            Profile::Dev | Profile::Release => self.target.clone(),
-            profile => self.target.join("programs").join(profile.name()),
-        }
+        self.checkout_folder().join(self.profile.name())
+    }
+
+    /// A program's name has no hash, so each checkout needs a folder for its own.
+    fn checkout_folder(&self) -> PathBuf {
+        self.target.join("programs").join(self.workspace.checkout_name())
     }
 
     /// The path of a program of the [`TOOLING`] workspace, built or not.
     pub fn tooling_program(&self, name: &str) -> PathBuf {
-        self.target.join("tooling").join(self.profile.folder()).join(name)
+        self.checkout_folder().join("tooling").join(self.profile.folder()).join(name)
     }
 
     /// Builds the server and returns its path. Only the dev build has the test features of our crates.
@@ -144,8 +152,8 @@ impl<'a> Builder<'a> {
         let (mut cargo, options): (Command, &[&str]) = match self.profile {
             // An example selects the dev-dependencies. All crates then get the features that the tests need, and none
             // is compiled twice.
-            Profile::Dev => (self.sharing_cargo(&self.programs()), &["--workspace", "--examples"]),
-            Profile::Release => (self.sharing_cargo(&self.programs()), &["--release"]),
+            Profile::Dev => (self.cargo(), &["--workspace", "--examples"]),
+            Profile::Release => (self.cargo(), &["--release"]),
             _ => (self.test_cargo(), &["--workspace", "--profile", "test"]),
         };
         workspace::run(cargo.arg("build").args(options).args(targets))
@@ -187,3 +195,6 @@ pub fn build(workspace: &Workspace, release: bool) -> anyhow::Result<()> {
     println!("{}", Builder::new(workspace, profile).server()?.display());
     Ok(())
 }
+
+#[cfg(test)]
+mod tests;

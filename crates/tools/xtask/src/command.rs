@@ -12,8 +12,10 @@ usage: cargo xtask <command>
 
   run [-- ARGS]         build an unoptimised server and run `anabranch dev ARGS`
     --optimised         build a faster server, which takes longer
-  test [--full] [PART]  run the fast or the full test tier, or one part: rust, aws, sim, chaos, clients or macos
+  test [--full] [PART]  run the fast or the full test tier, or one part: rust, aws (or e2e), sim, chaos, clients or macos
     --no-skips          fail if this machine lacks what a test needs, as the full tier does
+  test PART -- ARGS     run the fast or slow tests that ARGS select for pytest, nextest or the simulator
+    --full              give pytest an optimised server
   build [--release]     build the server; its path is the last line of stdout
   build --last-release  the same for the last release, which the upgrade tests start from
   dist [--server PATH]  package a release build, or that binary, and the chart into target/dist
@@ -26,11 +28,13 @@ usage: cargo xtask <command>
   bench connections     measure the memory of idle connections (10 minutes)
   bench consumers       measure consumer groups and conditional writes on three nodes (2 minutes)
   bench clients         compare our clients with KPL and MultiLangDaemon (2 minutes)
+  bench libraries       compare the Python and Go libraries with the AWS SDKs (5 minutes)
   bench agent           measure the agent's memory with 100 files (1 minute)
   bench catalog         compare the CPU time of CreateStream at 100 and 10,000 streams (up to 5 minutes)
   bench backup          measure the lag of a continuous backup, and two restores
   bench site            measure the time and the loss of a switch to a second site
   bench mirror          measure the rate, memory and lag of a mirror (2 minutes)
+  bench lags            measure the cost of reporting the lags of KCL applications
   bench isolation       measure a quiet team beside every mistake of a noisy one (5 minutes)
   bench scale           measure a stream on 3, 6 and 12 nodes (12 minutes); takes --server and --megabits
   bench tier            measure uploads to object storage and reads from it (12 minutes); takes --server and --client
@@ -62,7 +66,7 @@ options of bench turns, bench quick and bench compare:
     --trial             run each load and setting for a few seconds";
 
 /// The benchmarks that are one file for pytest, by name.
-const BENCH_SCRIPTS: [(&str, &str); 9] = [
+const BENCH_SCRIPTS: &[(&str, &str)] = &[
     ("agent", "tests/aws/agent/bench_agent.py"),
     ("backup", "tests/aws/backup/bench_backup.py"),
     ("catalog", "tests/aws/capacity/bench_catalog.py"),
@@ -70,6 +74,8 @@ const BENCH_SCRIPTS: [(&str, &str); 9] = [
     ("connections", "tests/aws/capacity/bench_connections.py"),
     ("consumers", "tests/aws/consumer_groups/bench_consumers.py"),
     ("isolation", "tests/aws/capacity/bench_isolation.py"),
+    ("lags", "tests/aws/monitoring/bench_lags.py"),
+    ("libraries", "tests/clients/bench/bench_libraries.py"),
     ("mirror", "tests/aws/mirror/bench_mirror.py"),
     ("site", "tests/aws/backup/bench_site.py"),
 ];
@@ -78,6 +84,7 @@ const BENCH_SCRIPTS: [(&str, &str); 9] = [
 pub enum Command {
     Run { optimised: bool, args: Vec<String> },
     Test { part: Option<test::Part>, tier: test::Tier },
+    TestSelected { part: test::Part, tier: test::Tier, args: Vec<String> },
     Build { release: bool },
     BuildLastRelease,
     Dist { server: Option<String> },
@@ -122,19 +129,7 @@ impl Command {
                 };
                 Ok(Command::Run { optimised: options.is_some(), args })
             }
-            ["test", rest @ ..] => {
-                let tier = match ["--full", "--no-skips"].map(|option| rest.contains(&option)) {
-                    [true, _] => test::Tier::Full,
-                    [false, true] => test::Tier::FastWithoutSkips,
-                    [false, false] => test::Tier::Fast,
-                };
-                let parts: Vec<_> = rest.iter().filter(|word| !["--full", "--no-skips"].contains(word)).collect();
-                match parts.as_slice() {
-                    [] => Ok(Command::Test { part: None, tier }),
-                    [name] if let Some(part) = test::Part::parse(name) => Ok(Command::Test { part: Some(part), tier }),
-                    other => Err(format!("test: unknown part {other:?}")),
-                }
-            }
+            ["test", rest @ ..] => Command::parse_test(rest),
             ["build"] => Ok(Command::Build { release: false }),
             ["build", "--release"] => Ok(Command::Build { release: true }),
             ["build", "--last-release"] => Ok(Command::BuildLastRelease),
@@ -167,10 +162,35 @@ impl Command {
         }
     }
 
+    fn parse_test(words: &[&str]) -> Result<Command, String> {
+        let mut halves = words.splitn(2, |word| *word == "--");
+        let own = halves.next().unwrap_or_default();
+        let args = Vec::from_iter(halves.flatten().map(|word| (*word).to_owned()));
+
+        let tier = match ["--full", "--no-skips"].map(|option| own.contains(&option)) {
+            [true, _] => test::Tier::Full,
+            [false, true] => test::Tier::FastWithoutSkips,
+            [false, false] => test::Tier::Fast,
+        };
+        let names: Vec<_> = own.iter().filter(|word| !["--full", "--no-skips"].contains(word)).collect();
+        let part = match names.as_slice() {
+            [] => None,
+            [name] if let Some(part) = test::Part::parse(name) => Some(part),
+            other => return Err(format!("test: unknown part {other:?}. Put the names of tests after `PART --`")),
+        };
+
+        match part {
+            _ if args.is_empty() => Ok(Command::Test { part, tier }),
+            Some(part) => Ok(Command::TestSelected { part, tier, args }),
+            None => Err("test: name a part before `--`, such as rust or aws".to_owned()),
+        }
+    }
+
     pub fn execute(self, workspace: &Workspace) -> anyhow::Result<()> {
         match self {
             Command::Run { optimised, args } => run::run(workspace, optimised, &args),
             Command::Test { part, tier } => test::test(workspace, part, tier),
+            Command::TestSelected { part, tier, args } => test::selected(workspace, part, tier, &args),
             Command::Build { release } => build::build(workspace, release),
             Command::BuildLastRelease => last_release::server(workspace).map(|path| println!("{}", path.display())),
             Command::Dist { server } => dist::dist(workspace, server.as_deref()),
@@ -224,6 +244,15 @@ mod tests {
         assert_eq!(parse("test aws --full"), Ok(Command::Test { part: Some(test::Part::Aws), tier: test::Tier::Full }));
         assert_eq!(parse("test --full aws"), parse("test aws --full"));
         assert!(parse("test --ful").is_err());
+    }
+
+    #[test]
+    fn the_arguments_after_the_dashes_belong_to_the_runner_of_a_part() {
+        let args = ["--full", "--", "a"].map(String::from).to_vec();
+        let selected = Command::TestSelected { part: test::Part::Aws, tier: test::Tier::Fast, args };
+        assert_eq!(parse("test e2e -- --full -- a"), Ok(selected));
+        assert_eq!(parse("test aws --"), parse("test aws"));
+        assert!(parse("test -- a").unwrap_err().contains("name a part"));
     }
 
     #[test]

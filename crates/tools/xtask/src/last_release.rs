@@ -7,7 +7,7 @@ use anyhow::{Context, ensure};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-/// Names the binary for the tests. If it is already set, the full tier builds none.
+/// Names the binary for the tests. Without it, a test runs `cargo xtask build --last-release`.
 pub const VARIABLE: &str = "ANABRANCH_TEST_RELEASE_BIN";
 /// Version 0.5.0.
 const COMMIT: &str = "5cb8cdbdfe9ce2b5221306d2e47b903f96a495d7";
@@ -32,9 +32,10 @@ pub fn server(workspace: &Workspace) -> anyhow::Result<PathBuf> {
     check_out(workspace, &source)?;
     copy_profiles(workspace, &source.join("Cargo.toml"))?;
     let mut cargo = Builder::new(workspace, Profile::Dev).cargo_in(&source);
-    // Cargo names an artifact by version, relative path and profile. With a profile of their own, the release's crates
-    // cannot be taken for those of a checkout with the same version. The dependencies have a fixed value.
-    cargo.env("CARGO_PROFILE_DEV_CODEGEN_UNITS", "4").env("CARGO_INCREMENTAL", "0");
+    // The release's crates must not be taken for those of this checkout, which may have the same version.
+    cargo.env_remove(workspace::WRAPPER_VARIABLE).env("CARGO_INCREMENTAL", "0");
+    // Nor for those of a checkout that is older than the wrapper. The dependencies have a fixed value.
+    cargo.env("CARGO_PROFILE_DEV_CODEGEN_UNITS", "4");
     // The examples select the dev-dependencies, so the dependencies get the features that the tests compiled them with.
     workspace::run(cargo.args(["build", "--locked", "--workspace", "--bin", "anabranch", "--examples"]))?;
     fs::rename(source.join("target/debug/anabranch"), &binary).context("keep the release's binary")?;

@@ -14,7 +14,7 @@ const RUST_VERSION: &str = "1.96.0";
 /// # Errors
 /// When no standard library for the target can be installed, or the code has an error.
 pub fn check(workspace: &Workspace) -> anyhow::Result<()> {
-    let mut cargo = workspace.command("cargo");
+    let mut cargo = workspace.cargo();
     cargo.env("CARGO_TARGET_DIR", workspace.target().join("macos")).env("CARGO_INCREMENTAL", "0");
     if !has_target(workspace)? {
         let prefix = conda::rust(workspace, RUST_VERSION, TARGET).with_context(|| {
@@ -31,7 +31,7 @@ pub fn check(workspace: &Workspace) -> anyhow::Result<()> {
     workspace::run(cargo.args(["--bin", "anabranch", "--bin", "xtask"]))
 }
 
-fn has_target(workspace: &Workspace) -> anyhow::Result<bool> {
+pub fn has_target(workspace: &Workspace) -> anyhow::Result<bool> {
     let mut rustc = workspace.command("rustc");
     let libraries = workspace::stdout_of(rustc.args(["--print", "target-libdir", "--target", TARGET]))?;
     Ok(Path::new(libraries.trim()).is_dir())

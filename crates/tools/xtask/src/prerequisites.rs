@@ -6,7 +6,7 @@ use anyhow::bail;
 use std::path::{Path, PathBuf};
 
 /// What a command does. Every purpose includes building.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
     Build,
     /// Runs Python tests.
@@ -16,6 +16,13 @@ pub enum Purpose {
     Browse,
     /// The same, but skips those tests without a browser.
     BrowseIfPossible,
+    /// Cuts the power of disks, and partitions networks.
+    Faults,
+    /// Tests the packages, and the programs that are deployed with a cluster.
+    Deployment,
+    Go,
+    Java,
+    Macos,
 }
 
 /// Something the build or the tests need from the system.
@@ -115,7 +122,7 @@ const PREREQUISITES: &[Prerequisite] = &[
         what: "ip",
         why: "partition tests use network namespaces",
         package: "iproute2",
-        required_for: &[],
+        required_for: &[Purpose::Faults],
         optional_for: &[Purpose::Test],
         present: |workspace| works(workspace.command("ip").arg("-Version")),
     },
@@ -123,9 +130,57 @@ const PREREQUISITES: &[Prerequisite] = &[
         what: "mkfs.ext4",
         why: "power-loss and full-disk tests use loop devices",
         package: "e2fsprogs",
-        required_for: &[],
+        required_for: &[Purpose::Faults],
         optional_for: &[Purpose::Test],
         present: |workspace| works(workspace.command("mkfs.ext4").arg("-V")),
+    },
+    Prerequisite {
+        what: "nft",
+        why: "the chaos tests drop packets with it",
+        package: "nftables",
+        required_for: &[Purpose::Faults],
+        optional_for: &[],
+        present: |workspace| works(workspace.command("nft").arg("--version")),
+    },
+    Prerequisite {
+        what: "dpkg-shlibdeps",
+        why: "the tests build the Debian package",
+        package: "dpkg-dev",
+        required_for: &[Purpose::Deployment],
+        optional_for: &[],
+        present: |workspace| works(workspace.command("dpkg-shlibdeps").arg("--version")),
+    },
+    Prerequisite {
+        what: "nginx",
+        why: "the tests put it between clients and nodes",
+        package: "nginx",
+        required_for: &[Purpose::Deployment],
+        optional_for: &[],
+        present: |workspace| works(workspace.command("nginx").arg("-v")),
+    },
+    Prerequisite {
+        what: "HAProxy",
+        why: "the tests put it between clients and nodes",
+        package: "haproxy",
+        required_for: &[Purpose::Deployment],
+        optional_for: &[],
+        present: |workspace| works(workspace.command("haproxy").arg("-v")),
+    },
+    Prerequisite {
+        what: "a JDK",
+        why: "KCL, KPL and Flink need Java 17",
+        package: "default-jdk-headless",
+        required_for: &[Purpose::Java],
+        optional_for: &[],
+        present: |workspace| works(workspace.command("javac").arg("-version")),
+    },
+    Prerequisite {
+        what: "Maven",
+        why: "it builds the Java clients",
+        package: "maven",
+        required_for: &[Purpose::Java],
+        optional_for: &[],
+        present: |workspace| works(workspace.command("mvn").arg("--version")),
     },
 ];
 

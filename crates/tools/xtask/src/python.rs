@@ -68,6 +68,8 @@ pub fn pytest_as_built(
     pytest.args(["-p", "no:cacheprovider"]).args(args);
     pytest.env("ANABRANCH_BIN", server).env("ANABRANCH_CHECKER", builder.program(CHECKER));
     pytest.env("ANABRANCH_FAULT_PROXY", builder.program(FAULT_PROXY));
+    // Examples select the dev-dependencies, so an optimised build of them would compile everything again.
+    pytest.env("ANABRANCH_EXAMPLES", Builder::new(workspace, Profile::Dev).program("examples"));
     // Where the projects of tests/clients install and build their SDKs.
     pytest.env("ANABRANCH_CLIENTS", workspace.target().join("clients"));
     pytest.env("AWS_EC2_METADATA_DISABLED", "true").envs(variables.iter().copied());

@@ -51,6 +51,14 @@ pub fn test(workspace: &Workspace, full: bool) -> anyhow::Result<()> {
     workspace::run(workspace.command(&program).args(["--seeds", &format!("{first}..{}", first + FRESH_SEEDS - 1)]))
 }
 
+/// Runs the checks of either tier whose names contain a word of `args`, or the seeds that `args` name.
+///
+/// # Errors
+/// When the build, a check or a seed fails.
+pub fn selected(workspace: &Workspace, args: &[String]) -> anyhow::Result<()> {
+    workspace::run(workspace.command(build(workspace)?).arg("--full").args(args))
+}
+
 /// Builds the simulator and returns its path.
 fn build(workspace: &Workspace) -> anyhow::Result<PathBuf> {
     let mut cargo = Builder::new(workspace, Profile::Simulation).test_cargo();

@@ -48,6 +48,16 @@ impl Drop for Skips {
     }
 }
 
+/// Adds a skipped test of this crate to the run's list.
+#[cfg(test)]
+pub fn report(reason: &str) {
+    use std::io::Write;
+    eprintln!("SKIPPED: {reason}");
+    if let Some(path) = std::env::var_os(VARIABLE) {
+        writeln!(fs::File::options().append(true).open(path).unwrap(), "{reason}").unwrap();
+    }
+}
+
 fn summarise(reasons: &str) -> Option<String> {
     let mut counts = BTreeMap::<&str, usize>::new();
     for reason in reasons.lines() {

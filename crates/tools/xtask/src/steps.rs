@@ -1,5 +1,6 @@
 //! Runs the steps of a command and reports the time of each. Later steps still run after a failure.
 
+use crate::repeat::Repeat;
 use anyhow::bail;
 use std::thread;
 use std::time::Instant;
@@ -8,28 +9,41 @@ use std::time::Instant;
 pub struct Steps {
     command: &'static str,
     started: Instant,
-    failed: Vec<&'static str>,
+    finished: Vec<Finished>,
+}
+
+struct Finished {
+    name: &'static str,
+    seconds: f64,
+    /// What to do next, if the step has failed.
+    remedy: Option<String>,
 }
 
 impl Steps {
     pub fn of(command: &'static str) -> Steps {
-        Steps { command, started: Instant::now(), failed: Vec::new() }
+        Steps { command, started: Instant::now(), finished: Vec::new() }
     }
 
-    /// Runs a step. `next` is what to do when it fails.
-    pub fn run(&mut self, name: &'static str, next: &str, step: impl FnOnce() -> anyhow::Result<()>) {
+    /// Runs a step, and returns whether it has passed. `next` is what to do when it fails.
+    pub fn run(&mut self, name: &'static str, next: &str, step: impl FnOnce() -> anyhow::Result<()>) -> bool {
         eprintln!("-- {}: {name}", self.command);
         let started = Instant::now();
         let result = step();
         let seconds = started.elapsed().as_secs_f64();
-        match result {
+
+        match &result {
             Ok(()) => eprintln!("-- {}: {name}: passed in {seconds:.1} s", self.command),
-            Err(error) => {
-                eprintln!("-- {}: {name}: FAILED after {seconds:.1} s: {error:#}", self.command);
-                eprintln!("   next: {next}");
-                self.failed.push(name);
+            Err(error) if error.is::<Repeat>() => {
+                eprintln!("-- {}: {name}: FAILED after {seconds:.1} s. Repeat it: {error}", self.command)
             }
+            Err(error) => eprintln!("-- {}: {name}: FAILED after {seconds:.1} s: {error:#}", self.command),
         }
+        let remedy = result.as_ref().err().map(|error| match error.downcast_ref::<Repeat>() {
+            Some(repeat) => repeat.to_string(),
+            None => next.to_owned(),
+        });
+        self.finished.push(Finished { name, seconds, remedy });
+        result.is_ok()
     }
 
     /// Runs the steps of `background` at the lowest priority, in the CPU time that those of `foreground` leave.
@@ -45,22 +59,27 @@ impl Steps {
             });
             foreground(self);
         });
-        self.failed.extend(others.failed);
+        self.finished.extend(others.finished);
     }
 
-    /// Whether every step so far passed.
-    pub fn all_passed(&self) -> bool {
-        self.failed.is_empty()
+    fn summary(&self) -> String {
+        let line = |Finished { name, seconds, remedy }: &Finished| match remedy {
+            None => format!("   {name:<18} passed {seconds:7.1} s\n"),
+            Some(remedy) => format!("   {name:<18} FAILED {seconds:7.1} s   next: {remedy}\n"),
+        };
+        self.finished.iter().map(line).collect()
     }
 
-    /// Ends the command.
+    /// Ends the command with each step's result and time.
     ///
     /// # Errors
     /// Names the steps that failed.
     pub fn finish(self) -> anyhow::Result<()> {
         let seconds = self.started.elapsed().as_secs_f64();
-        if !self.failed.is_empty() {
-            bail!("{} failed after {seconds:.1} s in: {}", self.command, self.failed.join(", "));
+        eprint!("-- {}: results\n{}", self.command, self.summary());
+        let failed = Vec::from_iter(self.finished.iter().filter(|step| step.remedy.is_some()).map(|step| step.name));
+        if !failed.is_empty() {
+            bail!("{} failed after {seconds:.1} s in: {}", self.command, failed.join(", "));
         }
         eprintln!("-- {}: passed in {seconds:.1} s", self.command);
         Ok(())
@@ -79,7 +98,7 @@ mod tests {
             bail!("broken")
         };
         let mut steps = Steps::of("example");
-        steps.overlap(|steps| steps.run("behind", "", fail), |steps| steps.run("ahead", "", fail));
+        steps.overlap(|steps| assert!(!steps.run("behind", "", fail)), |steps| assert!(!steps.run("ahead", "", fail)));
         assert!(steps.finish().unwrap_err().to_string().ends_with("in: ahead, behind"));
     }
 
@@ -93,6 +112,9 @@ mod tests {
             Ok(())
         });
         assert!(later_ran);
+        let summary = steps.summary();
+        let words = summary.split_whitespace().filter(|word| word.parse::<f64>().is_err());
+        assert_eq!(Vec::from_iter(words).join(" "), "first FAILED s next: do this second passed s");
         assert!(steps.finish().unwrap_err().to_string().ends_with("in: first"));
     }
 }

@@ -32,10 +32,14 @@ pub fn verify(workspace: &Workspace, quick: bool) -> anyhow::Result<()> {
     };
     steps.overlap(check_text, |steps| {
         dev.announce_rocksdb();
-        steps.run("clippy", "cargo xtask fix, then edit by hand", || clippy(dev.cargo(), &ALL));
+        steps.run("clippy", "cargo xtask fix, then edit by hand", || clippy(workspace, dev.cargo(), &ALL));
         if !quick {
-            steps.run("clippy on sim", "cargo xtask fix, then edit by hand", || clippy(dev.cargo(), &sim::TARGET));
-            steps.run("clippy on tooling", "cargo xtask fix, then edit by hand", || clippy(dev.tooling_cargo(), &ALL));
+            steps.run("clippy on sim", "cargo xtask fix, then edit by hand", || {
+                clippy(workspace, dev.cargo(), &sim::TARGET)
+            });
+            steps.run("clippy on tooling", "cargo xtask fix, then edit by hand", || {
+                clippy(workspace, dev.tooling_cargo(), &ALL)
+            });
             steps.run("scripts", "edit the files named above", || scripts::check(workspace));
             steps.run("javascript", "edit the files named above, in crates/api/console", || {
                 javascript::check(workspace)
@@ -46,6 +50,8 @@ pub fn verify(workspace: &Workspace, quick: bool) -> anyhow::Result<()> {
     steps.finish()
 }
 
-fn clippy(mut cargo: Command, targets: &[&str]) -> anyhow::Result<()> {
-    workspace::run(cargo.arg("clippy").args(targets).args(["--locked", "--", "-D", "warnings"]))
+/// Fails on any warning.
+pub fn clippy(workspace: &Workspace, mut cargo: Command, targets: &[&str]) -> anyhow::Result<()> {
+    cargo.env(workspace::WRAPPER_VARIABLE, workspace.root().join(".cargo/clippy-wrapper"));
+    workspace::run(cargo.args(["check", "--locked", "--keep-going"]).args(targets))
 }

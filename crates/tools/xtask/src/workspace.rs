@@ -3,12 +3,17 @@
 use anyhow::{Context, bail, ensure};
 use std::env;
 use std::ffi::OsString;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// ccache's compiler wrappers. They are selected through PATH, which build scripts do not watch, so installing ccache
 /// causes no rebuild.
 const CCACHE_COMPILERS: &str = "/usr/lib/ccache";
+/// Makes Cargo compile xtask again for another checkout (`.cargo/config.toml`).
+const _: Option<&str> = option_env!("ANABRANCH_CHECKOUT");
+/// Cargo runs this program for the crates of the workspace, and names their artifacts by its path.
+pub const WRAPPER_VARIABLE: &str = "RUSTC_WORKSPACE_WRAPPER";
 
 /// The workspace's directory and the target directory of every inner cargo.
 pub struct Workspace {
@@ -29,7 +34,18 @@ impl Workspace {
             _ => PathBuf::from(env::var_os("HOME").context("set CARGO_TARGET_DIR or HOME")?)
                 .join(".cache/anabranch/target"),
         };
-        Ok(Workspace { root: root.to_owned(), target })
+        Ok(Workspace::at(root.to_owned(), target))
+    }
+
+    pub fn at(root: PathBuf, target: PathBuf) -> Workspace {
+        Workspace { root, target }
+    }
+
+    /// A folder name that distinguishes this checkout from the others that share its target directory.
+    pub fn checkout_name(&self) -> String {
+        let mut hasher = DefaultHasher::new();
+        self.root.hash(&mut hasher);
+        format!("{:016x}", hasher.finish())
     }
 
     pub fn root(&self) -> &Path {
@@ -59,6 +75,7 @@ impl Workspace {
     pub fn cargo(&self) -> Command {
         let mut command = self.command("cargo");
         command.env("CARGO_TARGET_DIR", &self.target);
+        command.env(WRAPPER_VARIABLE, self.root.join(".cargo/rustc-wrapper"));
         command
     }
 

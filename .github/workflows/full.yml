@@ -1,0 +1,44 @@
+name: Full tier
+
+on:
+  schedule:
+    - cron: "17 2 * * 0"
+  workflow_dispatch:
+  workflow_call:
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [rust, aws, sim, chaos, clients, macos]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    # As root on Debian, xtask installs the missing packages.
+    container:
+      image: rust:1.95-bookworm
+      # The tests mount disks on new loop devices, and need an init process that reaps orphans.
+      options: --privileged --init --volume /dev:/dev
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          # The upgrade tests build the last release from the history.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 22
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          cache: false
+      - uses: mamba-org/setup-micromamba@v3
+        with:
+          init-shell: none
+      # Git rejects a checkout that belongs to another user.
+      - run: chown root . .git
+      - run: rustup component add clippy
+      - run: cargo xtask test --full ${{ matrix.part }}
