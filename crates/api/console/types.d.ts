@@ -31,7 +31,9 @@ type Traffic = { now: number; started: number; total: Series; streams: Record<st
 type Application = { name: string; isKcl: boolean; stream: string | null };
 type Lease = { shard: number; owner: string | null; checkpoint: string | null; lagMillis: number | null };
 type Gap = { shard: number; start: number; end: number };
-type Progress = { retentionMillis?: number; workers: string[]; shards: Lease[]; gaps?: Gap[] };
+type Progress = {
+  retentionMillis?: number; delayedTimeLeftMillis?: number | null; workers: string[]; shards: Lease[]; gaps?: Gap[];
+};
 type Start = 'oldest' | 'newest' | { time: number } | { sequence: string } | { counter: string };
 type Cursor = { shard: number; start: Start; part?: number };
 type StreamRecord = {

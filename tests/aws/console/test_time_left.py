@@ -32,3 +32,18 @@ def a_stopped_application_shows_its_time_left_on_every_page(monkeypatch, start_n
     tab.open("consumers/kcl/billing?stream=orders")
     expect(tab.page.get_by_role("heading", name="Possibly lost records")).to_be_visible()
     expect(tab.page.get_by_role("table").last.get_by_role("row")).to_have_count(2)
+
+
+def a_shutdown_takes_nothing_from_the_time_left(monkeypatch, start_node, new_tab, tmp_path):
+    time = SkippedTime(tmp_path, monkeypatch)
+    node = start_node("--stream=orders:1", environment=time.environment)
+    client = clients.kinesis(node.api)
+    first, _ = (client.put_record(StreamName="orders", PartitionKey="k", Data=data)["SequenceNumber"] for data in "ab")
+    LeaseTable(node.api, "billing").checkpoint(first)
+    node.stop()
+    time.skip(62 * HOUR)
+    node.start()
+
+    tab = new_tab(node.api)
+    tab.open("consumers")
+    expect(tab.page.get_by_role("row", name="billing").get_by_role("cell", name="24 h", exact=True)).to_be_visible()

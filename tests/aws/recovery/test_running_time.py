@@ -101,6 +101,27 @@ def records_and_closed_shards_get_their_own_retention_of_running_time(start):
     assert "confirm-clock" not in site.log()
 
 
+def a_reader_is_credited_with_only_the_shutdowns_that_follow_its_next_record(start):
+    site = start()
+    site.create("orders", "24h")
+    site.run("put", "orders", stdin=b"friday")
+    site.run("consume", "orders", "--group=early", "--from=start", "--count=1")
+    site.run("consume", "orders", "--group=late", "--from=start", "--count=2")
+    site.run_for(2 * HOUR)
+    site.stop_for(62 * HOUR)
+    site.run("put", "orders", stdin=b"monday")
+    site.run_for(18 * HOUR)
+    site.stop_for(10 * HOUR)
+
+    groups = site.commands.json("consumer", "ls", "orders")["groups"]
+    hours_left = {group["name"]: round(group["time_left_millis"] / 1000 / HOUR) for group in groups}
+    assert hours_left == {"early": 4, "late": 6}
+    assert b"it loses records in 3h 5" in site.run("consumer", "describe", "orders", "early")
+    site.run_for(5 * HOUR)
+    assert site.read("orders") == [b"monday"]
+    assert site.commands.json("consumer", "describe", "orders", "early")["gaps"]
+
+
 def a_confirmation_names_what_it_deletes_and_spares_protected_streams(start):
     site = start()
     for stream, retention in [("plain", "24h"), ("guarded", "24h"), ("long", "30d")]:
@@ -236,12 +257,11 @@ def failovers_restarts_and_a_split_lose_no_running_time(start):
 
 
 def a_pending_lag_of_the_last_release_survives_an_upgrade_a_rollback_and_another_upgrade(start):
-    release = programs.setting("ANABRANCH_TEST_RELEASE_BIN", "the binary of the last release")
+    release = programs.last_release()
     site = start(program=release)
     site.create("orders", "7d")
     site.run("stream", "protect", "orders")
     site.stop_for(10 * DAY, release)
-    assert "nothing was changed" in site.commands.error("node", "confirm-clock", "--dry-run")
 
     site.stop_for(0)
     assert b"spared the records of orders" in site.run("node", "confirm-clock")

@@ -67,7 +67,7 @@ export function consumerFindings(consumers) {
     const loss = left === null ? '' : ` Without progress, it loses records within ${duration(left)}.`;
     const lost = consumer.progress?.gaps?.length ? ' It may already have lost some.' : '';
     return lag < LAG_WARNING_MILLIS ? [] : [{
-      tone: left !== null && left < lag ? 'bad' : 'warn',
+      tone: left !== null && left < (consumer.progress?.retentionMillis ?? 0) / 2 ? 'bad' : 'warn',
       title: `${consumer.name} is ${consumer.lag === null ? 'at least ' : ''}${duration(lag)} behind`,
       detail: `It reads ${consumer.stream} with ${workers}.${loss}${lost}`,
       href: consumerHref(consumer),

@@ -100,8 +100,10 @@ pub struct GroupDescription {
     pub generation: u64,
     /// Absent for a KCL application.
     pub lease_time: Option<Duration>,
-    /// The stream's retention period. Records are lost once a lag reaches it.
+    /// The stream's retention period. Records are lost once a lag reaches it, unless expiry is delayed.
     pub retention: Duration,
+    /// The time until an unprocessed record expires, if that is more than the retention period minus the largest lag.
+    pub delayed_time_left: Option<Duration>,
     pub workers: Vec<String>,
     /// The unfinished shards.
     pub shards: Vec<ShardProgress>,

@@ -8,6 +8,7 @@ mod lag_metrics;
 mod largest_lag;
 mod reader;
 mod session;
+mod time_left;
 
 pub(crate) use describe::describe;
 pub(crate) use kcl::{Caller as KclCaller, describe_kcl, kcl_streams};

@@ -15,6 +15,8 @@ use futures::future::join_all;
 use serde::Serialize;
 use std::time::Duration;
 
+const MINUTE_MILLIS: u64 = 60_000;
+
 #[derive(Debug, Args)]
 pub struct ConsumerArgs {
     #[command(subcommand)]
@@ -106,6 +108,9 @@ struct Group {
     retention_millis: Option<u64>,
     /// The time until a record expires unprocessed, if the workers make no progress.
     time_left_millis: Option<u64>,
+    /// The same for the shards whose lag is known.
+    #[serde(skip)]
+    time_left_millis_max: Option<u64>,
     shards: Vec<GroupShard>,
     /// Only `describe` has them.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -130,11 +135,26 @@ impl From<ExpiryGap> for Gap {
 }
 
 impl Group {
-    fn with_retention(self, summary: Option<&DescribeStreamSummaryResponse>) -> Self {
+    async fn with_time_left(
+        self,
+        client: &Client,
+        stream: &str,
+        summary: Option<&DescribeStreamSummaryResponse>,
+    ) -> Self {
         let retention = summary.and_then(|summary| Duration::try_from(summary.retention?).ok());
         let retention_millis = retention.map(|retention| retention.as_millis() as u64);
-        let time_left_millis = retention_millis.zip(self.lag_millis).map(|(kept, lag)| kept.saturating_sub(lag));
-        Group { retention_millis, time_left_millis, ..self }
+        let known_lag = self.shards.iter().filter_map(|shard| shard.lag_millis).max();
+        let Some((kept, lag)) = retention_millis.zip(known_lag) else { return Group { retention_millis, ..self } };
+
+        let mut left = kept.saturating_sub(lag);
+        // After a failure, the shorter time is on the safe side.
+        if lag >= MINUTE_MILLIS
+            && let Ok(Some(delayed)) = client.delayed_time_left(stream, &self.name, self.generation.is_none()).await
+        {
+            left = delayed.as_millis() as u64;
+        }
+        let time_left_millis = self.lag_millis.map(|_| left);
+        Group { retention_millis, time_left_millis, time_left_millis_max: Some(left), ..self }
     }
 }
 
@@ -162,7 +182,7 @@ pub(crate) async fn run(args: ConsumerArgs) -> anyhow::Result<()> {
             };
             let described = described?;
             let summary = summary(client, &group.stream).await;
-            let mut described = described.with_retention(summary.as_ref());
+            let mut described = described.with_time_left(client, &group.stream, summary.as_ref()).await;
             let gaps = client.expiry_gaps(&group.stream, group.name(), described.generation.is_none()).await?;
             described.gaps = Some(gaps.into_iter().map(Gap::from).collect());
             described.problem = summary.and_then(|summary| problem(&described, &summary));
@@ -221,7 +241,7 @@ async fn list(client: &Client, stream: &str, listing: Listing) -> anyhow::Result
     groups.retain(|group| !matches!(group, Err(error) if error.kind() == ErrorKind::NotFound));
     let groups: Vec<Group> = groups.into_iter().collect::<Result<_, _>>()?;
     let summary = summary(client, stream).await;
-    let groups = groups.into_iter().map(|group| group.with_retention(summary.as_ref())).collect();
+    let groups = join_all(groups.into_iter().map(|group| group.with_time_left(client, stream, summary.as_ref()))).await;
     output::list(listing, &Groups { groups }, |Groups { groups }| {
         let row = |group: &Group| [group.name.clone(), group.workers.len().to_string(), lag(group.lag_millis)];
         table(["GROUP", "WORKERS", "LAG"], groups.iter().map(row))
@@ -269,6 +289,7 @@ async fn describe(client: &Client, stream: &str, name: &str, kcl: bool) -> Resul
         lag_millis: if kcl && shards.is_empty() { None } else { lag_millis },
         retention_millis: None,
         time_left_millis: None,
+        time_left_millis_max: None,
         shards,
         gaps: None,
         problem: None,
@@ -300,11 +321,10 @@ fn to_text(group: &Group) -> String {
 
 /// A shard whose lag is unknown may lose records sooner.
 fn expiry(group: &Group) -> String {
-    let known_lag = group.shards.iter().filter_map(|shard| shard.lag_millis).max();
-    let Some((retention, known_lag)) = group.retention_millis.zip(known_lag) else { return "-".to_owned() };
+    let Some(left) = group.time_left_millis_max else { return "-".to_owned() };
     let bound = if group.lag_millis.is_none() { "at most " } else { "" };
-    match retention.saturating_sub(known_lag) / 60_000 {
+    match left / MINUTE_MILLIS {
         0 => "it loses records now".to_owned(),
-        minutes => format!("without progress, it loses records in {bound}{}", lag(Some(minutes * 60_000))),
+        minutes => format!("without progress, it loses records in {bound}{}", lag(Some(minutes * MINUTE_MILLIS))),
     }
 }

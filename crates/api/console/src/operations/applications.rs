@@ -49,6 +49,7 @@ pub(crate) struct ApplicationOut {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ProgressOut {
     retention_millis: u128,
+    delayed_time_left_millis: Option<u128>,
     workers: Vec<String>,
     shards: Vec<LeaseOut>,
     gaps: Vec<GapOut>,
@@ -133,6 +134,7 @@ pub(crate) async fn describe(
         |gap: ExpiryGap| GapOut { shard: gap.shard.0, start: gap.start.as_millis(), end: gap.end.as_millis() };
     Ok(ProgressOut {
         retention_millis: description.retention.as_millis(),
+        delayed_time_left_millis: description.delayed_time_left.map(|left| left.as_millis()),
         workers: description.workers,
         shards: description.shards.into_iter().map(out).collect(),
         gaps: description.gaps.into_iter().map(gap_out).collect(),

@@ -31,9 +31,9 @@ export function lagOf({ shards }) {
  * An older node does not report the retention.
  * @param {Progress} progress
  */
-export function timeLeftOf({ retentionMillis, shards }) {
+export function timeLeftOf({ retentionMillis, delayedTimeLeftMillis, shards }) {
   if (!retentionMillis || shards.every(lease => lease.lagMillis === null)) return null;
-  return Math.max(retentionMillis - knownLag(shards), 0);
+  return delayedTimeLeftMillis ?? Math.max(retentionMillis - knownLag(shards), 0);
 }
 
 /**

@@ -168,5 +168,6 @@ pub(crate) fn description_out(group: GroupDescription) -> proto::DescribeConsume
         workers: group.workers,
         shards: group.shards.into_iter().map(shard_out).collect(),
         gaps: group.gaps.into_iter().map(gap_out).collect(),
+        delayed_time_left: group.delayed_time_left.and_then(duration_out),
     }
 }

@@ -17,6 +17,8 @@ pub enum ExpiryCall {
     AcceptClock { now: Timestamp, confirms_shutdowns: bool },
     /// To the leader: count the shutdowns before `until` for these streams.
     Confirm { until: Timestamp, streams: BTreeSet<StreamUid>, is_dry_run: bool },
+    /// To the leader: the running time until a record with this arrival expires. 0.5.0 fails this call.
+    TimeLeft { stream: StreamUid, arrival: Timestamp },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,6 +31,7 @@ pub enum ExpiryReply {
     Horizon(Timestamp),
     Accepted,
     Confirmed(Vec<Overdue>),
+    TimeLeft(Duration),
 }
 
 /// The records of one shard that have expired if the clock is right.

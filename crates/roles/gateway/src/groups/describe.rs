@@ -3,6 +3,7 @@
 use super::Resolved;
 use super::gaps::{Unread, gaps};
 use super::reader::{next_counter, read_budget};
+use super::time_left::delayed_time_left;
 use crate::coordination::unexpected_reply;
 use crate::gateway::Gateway;
 use anabranch_api::{ApiError, GroupDescription, GroupSelector, RequestContext, ShardProgress};
@@ -27,7 +28,8 @@ pub(crate) async fn describe(
     group: &GroupSelector,
 ) -> Result<GroupDescription, ApiError> {
     let (described, map, unread) = describe_lags(gateway, context, group).await?;
-    Ok(GroupDescription { gaps: gaps(gateway, context, &map, unread).await, ..described })
+    let delayed_time_left = delayed_time_left(gateway, context, &map, &described.shards).await;
+    Ok(GroupDescription { delayed_time_left, gaps: gaps(gateway, context, &map, unread).await, ..described })
 }
 
 /// The description without its gaps, and the input for finding those.
@@ -60,6 +62,7 @@ pub(super) async fn describe_lags(
         generation: group.generation,
         lease_time: Some(group.lease_time),
         retention,
+        delayed_time_left: None,
         workers,
         shards,
         gaps: Vec::new(),

@@ -10,6 +10,7 @@ pub(super) use survey::{ApplicationLag, Survey};
 
 use super::describe::{Unmeasured, with_lag};
 use super::gaps::{Unread, gaps};
+use super::time_left::delayed_time_left;
 use crate::coordination::{self, unexpected_reply};
 use crate::gateway::Gateway;
 use crate::resolve;
@@ -61,10 +62,12 @@ pub(crate) async fn describe_kcl(
     let LeaseTable { leases, created_millis, .. } = read_table(gateway, context, &table).await?;
     let shards = unfinished(&leases, &map);
     let workers: BTreeSet<String> = shards.iter().filter_map(|(progress, _)| progress.owner.clone()).collect();
+    let shards = with_lag(gateway, context, &map, shards).await;
     Ok(GroupDescription {
+        delayed_time_left: delayed_time_left(gateway, context, &map, &shards).await,
         retention: map.stream.retention,
         workers: workers.into_iter().collect(),
-        shards: with_lag(gateway, context, &map, shards).await,
+        shards,
         gaps: gaps(gateway, context, &map, unread(&leases, &map, Timestamp::from_millis(created_millis))).await,
         ..GroupDescription::default()
     })

@@ -8,6 +8,7 @@ use anabranch_shard::{GroupState, Stream};
 use anabranch_types::{StreamUid, Timestamp};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// `replica` is this node's replica of the call's group, or the error for its absence.
 pub(crate) async fn serve(
@@ -36,7 +37,20 @@ pub(crate) async fn serve(
         ExpiryCall::Confirm { until, streams, is_dry_run } => {
             confirm(&*replica?, until, streams, is_dry_run).await.map(ExpiryReply::Confirmed)
         }
+        ExpiryCall::TimeLeft { stream, arrival } => {
+            time_left(&*replica?, stream, arrival).await.map(ExpiryReply::TimeLeft)
+        }
     }
+}
+
+/// Zero if the group does not count its running time.
+async fn time_left(replica: &LocalReplica, stream: StreamUid, arrival: Timestamp) -> Result<Duration, NodeError> {
+    replica.read_barrier().await?;
+    let shared = replica.shared();
+    let state = shared.state.read();
+    let Some(stream) = state.stream(stream).filter(|_| state.ticks() > 0) else { return Ok(Duration::ZERO) };
+    let elapsed = lap(replica, &state).elapsed(replica.monotonic());
+    Ok(state.time_left(stream, arrival).saturating_sub(elapsed))
 }
 
 async fn elapsed(replica: &LocalReplica, ticks: u64, applied: u64) -> Result<ExpiryReply, NodeError> {

@@ -158,6 +158,18 @@ impl GroupState {
         self.trim_clock.plus(elapsed).minus(self.running.delay(wait.saturating_sub(elapsed), exemption))
     }
 
+    /// The running time after the last tick at which the horizon of `stream` reaches `arrival`.
+    pub fn time_left(&self, stream: &Stream, arrival: Timestamp) -> Duration {
+        let due = arrival.plus(stream.retention);
+        let if_no_gap_ends_after = |elapsed: Duration| {
+            let time = self.time_for(stream.retention, elapsed, Some(stream));
+            elapsed + Duration::from_millis(due.millis_since(time))
+        };
+        // The horizon follows the running time, and jumps when a gap gets as old as the retention.
+        let jumps = self.running.gaps.iter().map(|gap| stream.retention.saturating_sub(gap.age));
+        jumps.map(if_no_gap_ends_after).fold(if_no_gap_ends_after(Duration::ZERO), Duration::min)
+    }
+
     /// How long the oldest records of `stream` can outlive its retention. Zero up to a minute.
     pub fn expiry_delay(&self, stream: &Stream) -> Duration {
         // A gap from before the stream delays none of its records. The dates of a gap's ends are inexact.

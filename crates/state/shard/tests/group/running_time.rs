@@ -234,3 +234,24 @@ fn a_restored_stream_waits_for_no_earlier_gap() {
     group.restart();
     assert_eq!(horizons_of(&group.world.state)[3], group.clock(-24));
 }
+
+#[test]
+fn only_the_shutdowns_after_a_record_add_to_its_time_left() {
+    let mut group = Group::new(0);
+    let mut arrivals = Vec::new();
+    for stopped_hours in [62, 30, 0] {
+        group.run(2);
+        arrivals.push(group.put(1, 0));
+        group.run(3);
+        group.stop_for(stopped_hours);
+    }
+
+    let state = &group.world.state;
+    let stream = state.stream(StreamUid(1)).unwrap();
+    let left = Vec::from_iter(arrivals.into_iter().map(|arrival| state.time_left(stream, arrival)));
+    assert_eq!(left, [HOUR * 11, HOUR * 16, HOUR * 21]);
+    group.run(15);
+    assert_eq!(group.served(1).len(), 2);
+    group.run(2);
+    assert_eq!(group.served(1).len(), 1);
+}
