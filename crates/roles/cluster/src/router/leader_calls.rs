@@ -289,7 +289,10 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
                     return Err(error);
                 }
             };
-            if self.env.clock.monotonic() + pause >= deadline {
+            // No leader accepts a write from a removed node, and the client can send it to another node at once.
+            let is_hopeless =
+                matches!(limit, AttemptLimit::Transfer(_)) && self.links.as_ref().is_some_and(PeerLinks::is_removed);
+            if is_hopeless || self.env.clock.monotonic() + pause >= deadline {
                 return Err(final_error(error, attempt));
             }
             tracing::debug!(%group, node = ?target, %error, "looking for the group's leader");

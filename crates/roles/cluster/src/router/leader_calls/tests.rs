@@ -288,3 +288,27 @@ async fn a_cluster_without_candidates_is_waited_for() {
     assert!(matches!(call.await, Err(NodeError::NotLeader { leader: None, .. })));
     assert!(env.clock.monotonic() > Monotonic::from_millis(800));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_write_stops_looking_for_a_leader_once_the_cluster_has_removed_this_node() {
+    use crate::{ClusterView, NodeIdentity, PeerOptions, RejectedField, Rejection, ViewWatch};
+
+    let (mut calls, env) = calls(&[1, 2, 3]);
+    let options = PeerOptions::default();
+    let view = ClusterView { map: anabranch_catalog::Catalog::default().shard_map(), keys: None, feature_level: 1 };
+    let own = NodeIdentity::joining(anabranch_types::Incarnation(1));
+    calls.links = Some(PeerLinks::new(own, Arc::new(ViewWatch::new(view)), options.clone(), env.clone()));
+    let script = |nth, _| {
+        if nth == 2 {
+            options.removed.set(Rejection { field: RejectedField::Removed, text: String::new() }).unwrap();
+        }
+        Err(NodeError::NotLeader { group: GROUP, leader: None })
+    };
+
+    let log = CallLog::new();
+    let deadline = env.clock.monotonic() + Duration::from_secs(5);
+    let result = calls.call_write(GROUP, deadline, 1, |node, attempt| log.respond(&node, attempt, script)).await;
+
+    assert!(result.is_err());
+    assert_eq!(log.nodes().len(), 2);
+}

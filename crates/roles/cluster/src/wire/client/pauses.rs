@@ -14,6 +14,11 @@ const PAUSE_MIN: Duration = Duration::from_secs(3);
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 impl PeerLinks {
+    /// Whether a peer has reported that the cluster removed this node.
+    pub(crate) fn is_removed(&self) -> bool {
+        self.common.options.removed.initialized()
+    }
+
     /// Returns at once unless the node has just been paused.
     ///
     /// # Errors
