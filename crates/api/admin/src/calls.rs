@@ -204,4 +204,7 @@ pub struct ClusterHealth {
     /// Warnings that the cluster has too few copies or zones to survive one failure.
     #[serde(default)]
     pub missing_redundancy: Vec<String>,
+    /// A warning that a zone has storage nodes whose capacity the other zones cannot match.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uneven_zones: Option<String>,
 }

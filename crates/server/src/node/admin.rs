@@ -75,6 +75,7 @@ impl Operations for NodeOperations {
             survey.add_aged_groups(&mut health);
             if self.expects_redundancy {
                 health.missing_redundancy = survey.missing_redundancy();
+                health.uneven_zones = survey.uneven_zones();
             }
             health.cancelled_splits = balancing::cancelled_splits(&survey.map, self.env.now());
             if let Some(problem) = self.unfinished_restore(&survey).await {

@@ -1,8 +1,8 @@
-//! Warns of a cluster that has too few nodes or zones to survive one failure.
+//! Warns of a cluster that has too few nodes or zones to survive one failure, or to use all its nodes.
 
 use super::survey::Survey;
 use anabranch_catalog::{COPIES, NodeRole, PlacementOptions, members_wanted};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 impl Survey {
     /// One sentence per weakness that placement cannot remove. The catalog is named only if the records are safe.
@@ -11,6 +11,22 @@ impl Survey {
         let copies = roles.iter().find_map(|(role, name)| self.missing_copies(*role, name));
         let zones = roles.iter().find_map(|(role, name)| self.missing_zones(*role, name));
         copies.into_iter().chain(zones).collect()
+    }
+
+    /// A zone holds at most one of a group's copies, so it cannot use more than a third of the storage nodes.
+    pub fn uneven_zones(&self) -> Option<String> {
+        let mut counts = BTreeMap::<&str, usize>::new();
+        for node in self.map.nodes().filter(|node| node.state.keeps_replicas() && node.roles.has(NodeRole::Storage)) {
+            *counts.entry(node.zone.as_str()).or_default() += 1;
+        }
+        let total: usize = counts.values().sum();
+        let without_zone = counts.remove("").unwrap_or(0);
+        let is_uneven = counts.len() + without_zone >= COPIES && counts.values().max()? * COPIES > total;
+
+        let listed = Vec::from_iter(counts.iter().map(|(zone, count)| format!("{count} in {zone}"))).join(", ");
+        is_uneven.then(|| {
+            format!("the smaller zones limit the capacity (storage nodes: {listed}): give each zone the same number")
+        })
     }
 
     fn missing_copies(&self, role: NodeRole, name: &str) -> Option<String> {

@@ -1,6 +1,9 @@
 use super::{catalog, catalog_with, survey};
-use anabranch_catalog::{Command, CreateGroup, DescribeNode, NodeState, ReplicaCondition, SetNodeState, Zone};
-use anabranch_types::{Incarnation, NodeId};
+use anabranch_catalog::{
+    Command, CreateGroup, DescribeNode, FEATURE_LEVEL, NodeAddresses, NodeState, RegisterNode, ReplicaCondition,
+    SetNodeState, Zone,
+};
+use anabranch_types::{Incarnation, NodeId, Timestamp};
 
 /// The warnings of three nodes in `zones`, of which the first `staying` stay.
 fn warnings(zones: [&str; 3], staying: u64) -> Vec<String> {
@@ -68,5 +71,29 @@ fn the_last_data_group_needs_no_recovery_if_it_is_empty_and_three_nodes_can_repl
         let problems = survey.health().problems.join("; ");
         assert!(problems.contains("group 1 has no leader"), "{problems}");
         assert_eq!(problems.contains("group recover"), advises, "{problems}");
+    }
+}
+
+#[test]
+fn a_zone_with_more_than_a_third_of_the_nodes_is_reported() {
+    let warning = |zones: &[&str]| {
+        let mut catalog = catalog(3);
+        for (id, zone) in (1_u64..).zip(zones) {
+            let incarnation = Incarnation(id.into());
+            if id > 3 {
+                let addresses = NodeAddresses::new(&format!("n{id}:1"), "").unwrap();
+                let register =
+                    RegisterNode { incarnation, addresses, feature_level: FEATURE_LEVEL, now: Timestamp::EPOCH };
+                catalog.apply(100 * id, &register.encode(), &mut Vec::new()).unwrap();
+            }
+            let describe = DescribeNode { node: NodeId(id), incarnation, zone: Zone::new(zone).unwrap() };
+            catalog.apply(100 * id + 1, &describe.encode(), &mut Vec::new()).unwrap();
+        }
+        survey(&catalog, [Some(9); 3]).uneven_zones()
+    };
+
+    assert!(warning(&["a", "b", "c", "a", "b"]).unwrap().contains("2 in a, 2 in b, 1 in c"));
+    for zones in [&["a", "b", "c", "a", "b", "c"][..], &["a", "b", "c", "d"], &["a", "a", "b"], &[""; 5]] {
+        assert_eq!(warning(zones), None, "{zones:?}");
     }
 }
