@@ -14,9 +14,9 @@ import iam_roles
 import node
 import programs
 import servers
+from authorities import Authority
 from cluster import PATIENCE_SECONDS, Cluster, Member, free_address, wait_until
 from places import Place
-from security.test_tls import Authority
 
 # The chart's default pod, and the budget that a node chooses in it.
 MEMORY_LIMIT_BYTES = 1 << 30

@@ -99,7 +99,7 @@ pub fn announce(line: &str) {
 /// Returns a warning if other machines can reach a port that lacks authentication or TLS.
 pub fn exposure_warning(config: &NodeConfig) -> Option<String> {
     let exposed = |address: SocketAddr| !address.ip().is_loopback();
-    let plain = exposed(config.listen);
+    let plain = exposed(config.listen) && !config.require_tls;
     let tls = config.tls_listen.filter(|address| exposed(*address));
     match &config.access {
         Access::Anyone if plain || tls.is_some() => {

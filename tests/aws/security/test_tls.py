@@ -17,33 +17,12 @@ import proxies
 import pytest
 import reading
 import servers
+from authorities import ANY_PEER, Authority
 
-ANY_PEER = "DNS:anabranch-peer"
 FAILED = "TLS handshake with a peer failed"
 # The start of an HTTP/2 connection with empty settings. Source: RFC 9113, section 3.4.
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + b"\0\0\0\4\0\0\0\0\0"
 STREAM = "encrypted"
-
-
-class Authority:
-    """A CA with its files in `directory`."""
-
-    def __init__(self, directory, name):
-        self.certificate, self.key = directory / f"{name}.crt", directory / f"{name}.key"
-        self._request(self.certificate, self.key, "-subj", f"/CN={name}")
-
-    @staticmethod
-    def _request(certificate, key, *arguments):
-        command = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
-        subprocess.run([*command, "-out", certificate, "-keyout", key, *arguments], check=True, capture_output=True)
-
-    def issue(self, stem, names=ANY_PEER):
-        """Writes STEM.crt and STEM.key, and returns their paths."""
-        files = stem.with_suffix(".crt"), stem.with_suffix(".key")
-        extensions = ["basicConstraints=CA:FALSE", "extendedKeyUsage=serverAuth,clientAuth", f"subjectAltName={names}"]
-        added = [word for extension in extensions for word in ("-addext", extension)]
-        self._request(*files, "-subj", "/CN=node", "-CA", self.certificate, "-CAkey", self.key, *added)
-        return files
 
 
 @pytest.fixture

@@ -58,7 +58,7 @@ pub fn check(args: ServerArgs) -> Result<String, ConfigError> {
         [Some(config.listen), config.tls_listen, config.peer_listen].into_iter().flatten().filter_map(foreign_address),
     );
     warn(users_file_warnings(&config)?);
-    check_certificates(&config).map_err(|error| unusable("a certificate", error))?;
+    warn(check_certificates(&config).map_err(|error| unusable("a certificate", error))?);
     if let Some(error) = key_file_error {
         return Err(ConfigError::Unusable(error));
     }

@@ -78,11 +78,10 @@ impl Listeners {
     }
 }
 
-/// Loads the configured certificates as a start does.
-pub(crate) fn check_certificates(config: &NodeConfig) -> anyhow::Result<()> {
+/// Loads the configured certificates as a start does. Returns a warning, if there is one.
+pub(crate) fn check_certificates(config: &NodeConfig) -> anyhow::Result<Option<String>> {
     config.tls.as_ref().map(Certificate::open).transpose()?;
-    config.peer_tls.as_ref().map(super::peer_tls::check_files).transpose()?;
-    Ok(())
+    super::peer_tls::check_files(config)
 }
 
 fn clone_listener(listener: &TcpListener) -> std::io::Result<TcpListener> {

@@ -7,14 +7,14 @@ mod credentials;
 mod failures;
 
 use super::certificate_expiry;
-use crate::config::{PeerTlsConfig, PeerTlsMode};
+use crate::config::{ClusterStart, NodeConfig, PeerTlsConfig, PeerTlsMode};
 use crate::file_watch::{self, ChangeDetector};
 use anabranch_cluster::{PeerListener, PeerNetwork, PeerStream, TcpNetwork};
 use anabranch_http::TlsError;
 use anabranch_runtime::{Env, OnFailure};
 use arc_swap::ArcSwap;
 use credentials::{Credentials, server_name};
-use failures::{Direction, FailureLog};
+use failures::{Direction, FailureLog, certificate_remedy};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use std::net::SocketAddr;
@@ -26,6 +26,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 /// The first byte that a TLS client sends. An HTTP/2 client sends `P`. Source: RFC 8446, section 5.1.
 const HANDSHAKE_RECORD: u8 = 22;
+const REJECTED: &str = "other nodes will reject this node's certificate in cluster.tls";
 
 type Secured = io::Result<Box<dyn PeerStream>>;
 
@@ -125,12 +126,26 @@ impl PeerNetwork for PeerTls {
     }
 }
 
-/// Loads the files as a start does, without keeping them.
+/// Loads the files as a start does. Returns a warning about a fault with which the nodes can still connect.
 ///
 /// # Errors
-/// [`TlsError`] if a file is invalid.
-pub(super) fn check_files(config: &PeerTlsConfig) -> Result<(), TlsError> {
-    Credentials::load(config, "").map(drop)
+/// If a file is invalid, or the nodes could not connect.
+pub(super) fn check_files(config: &NodeConfig) -> anyhow::Result<Option<String>> {
+    let Some(tls) = &config.peer_tls else { return Ok(None) };
+    let advertised = config.peer_listen.map(|bound| config.advertised_peer(bound)).unwrap_or_default();
+    let Some(error) = Credentials::load(tls, &advertised)?.rejection else { return Ok(None) };
+    let problem = format!("{REJECTED}: {error}; {}", certificate_remedy(&error));
+
+    let is_valid_at = |address: &str| Credentials::load(tls, address).is_ok_and(|loaded| loaded.rejection.is_none());
+    let cuts_off_peers = match &config.cluster {
+        _ if tls.mode == PeerTlsMode::Accept => false,
+        // The check may stand in for the listed nodes under another host name, as the chart's hook does.
+        ClusterStart::Join(nodes) => nodes.len() > 1 && !nodes.iter().any(|node| is_valid_at(node.as_str())),
+        ClusterStart::Static { nodes, .. } => nodes.len() > 1,
+        _ => false,
+    };
+    anyhow::ensure!(!cuts_off_peers, problem);
+    Ok(Some(problem))
 }
 
 /// The peer port, with TLS if it is configured.
@@ -166,6 +181,10 @@ impl Files {
     fn poll(&mut self) -> Option<Result<Credentials, TlsError>> {
         let PeerTlsConfig { certificate, key, authority, .. } = &self.config;
         let is_new = self.seen.is_new(file_watch::contents([certificate, key, authority]));
-        is_new.then(|| Credentials::load(&self.config, &self.advertised))
+        let loaded = is_new.then(|| Credentials::load(&self.config, &self.advertised))?;
+        if let Ok(Credentials { rejection: Some(error), .. }) = &loaded {
+            tracing::warn!(%error, remedy = certificate_remedy(error), "{REJECTED}");
+        }
+        Some(loaded)
     }
 }

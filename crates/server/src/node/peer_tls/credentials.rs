@@ -1,6 +1,5 @@
 //! Builds the TLS configurations of both directions from the PEM files.
 
-use super::failures::certificate_remedy;
 use crate::config::PeerTlsConfig;
 use anabranch_http::{TlsError, read_authorities, read_certificates, read_key, report_expiry};
 use anabranch_types::Timestamp;
@@ -22,10 +21,12 @@ pub(super) struct Credentials {
     pub client: Arc<ClientConfig>,
     pub server: Arc<ServerConfig>,
     pub expiry: Option<Timestamp>,
+    /// Why a node with the same CAs would reject the certificate.
+    pub rejection: Option<Error>,
 }
 
 impl Credentials {
-    /// Reads the files. Warns if a node with the same CAs would reject the certificate for the address `advertised`.
+    /// Reads the files. `advertised` is the address at which other nodes verify the certificate.
     ///
     /// # Errors
     /// [`TlsError`] if a file is unreadable or lacks the expected item, or if the key does not match the certificate.
@@ -36,10 +37,7 @@ impl Credentials {
         let provider = Arc::new(default_provider());
         let clients = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider)).build()?;
         let servers = PeerVerifier(WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&provider)).build()?);
-        if let Err(error) = check_own(&chain, advertised, &servers, &*clients) {
-            let remedy = certificate_remedy(&error);
-            tracing::warn!(%error, remedy, "other nodes will reject this node's certificate in cluster.tls");
-        }
+        let rejection = check_own(&chain, advertised, &servers, &*clients).err();
 
         let mut server = ServerConfig::builder_with_provider(Arc::clone(&provider))
             .with_protocol_versions(&[&TLS13])?
@@ -54,7 +52,7 @@ impl Credentials {
         (server.alpn_protocols, client.alpn_protocols) = (vec![b"h2".to_vec()], vec![b"h2".to_vec()]);
         // A resumed session would accept a certificate that has expired in the meantime.
         (server.send_tls13_tickets, client.resumption) = (0, Resumption::disabled());
-        Ok(Credentials { client: Arc::new(client), server: Arc::new(server), expiry })
+        Ok(Credentials { client: Arc::new(client), server: Arc::new(server), expiry, rejection })
     }
 }
 
