@@ -93,6 +93,21 @@ def aggregates_are_unpacked_paged_and_searched(start_node, new_tab):
     expect(tab.page.get_by_role("region", name="Data")).to_have_text('{ "k": "key-123" }')
 
 
+def a_search_of_recent_records_leads_to_all_and_a_shown_time_works_in_a_command(start_node, new_tab):
+    node = start_node("--stream", "orders:1")
+    commands = Commands(node.api)
+    commands.output("put", "orders", stdin=b"needle")
+    for _ in range(4):
+        commands.output("put", "orders", stdin=b"hay\n" * 100)
+    tab = new_tab(node.api, timezone_id="Asia/Kathmandu")
+    tab.open("streams/orders/records?text=needle")
+    tab.sees("No recent record matches")
+    tab.link("Search all records").click()
+    tab.page.locator(".records a").click()
+    arrived = tab.page.get_by_role("definition").filter(has_text="+05:45").inner_text()
+    assert commands.output("tail", "orders", "--from", arrived, "--count", 1) == b"needle\n"
+
+
 def markup_in_records_keys_and_tags_stays_text(start_node, new_tab):
     node = start_node("--stream", "constructor:1")
     tab = new_tab(node.api)

@@ -45,8 +45,14 @@ export function localTime(millis) {
   return new Date(millis - new Date(millis).getTimezoneOffset() * 60_000).toISOString().slice(0, -1);
 }
 
+/** The local offset from UTC at that time, as in `+01:00`. @param {number} millis */
+export function zone(millis) {
+  const minutes = -new Date(millis).getTimezoneOffset();
+  return (minutes < 0 ? '-' : '+') + new Date(Math.abs(minutes) * 60_000).toISOString().slice(11, 16);
+}
+
 /** @param {number} millis */
-export const dateTime = millis => localTime(millis).slice(0, 19).replace('T', ' ');
+export const dateTime = millis => localTime(millis).slice(0, 19).replace('T', ' ') + zone(millis);
 
 /** @param {number} millis @param {5 | 8 | 12} length For minutes, seconds or milliseconds. */
 export const clock = (millis, length) => localTime(millis).slice(11, 11 + length);

@@ -1,7 +1,7 @@
 // The record browser.
 
 import { call, now } from '../api/client.js';
-import { bytes, clock, count, dateTime, plural } from '../format.js';
+import { bytes, clock, count, dateTime, plural, zone } from '../format.js';
 import { decode, hexOf, textOf } from '../records/data.js';
 import { RecordDrawer, recordId } from '../records/detail.js';
 import { useFeed } from '../records/feed.js';
@@ -34,8 +34,15 @@ function Row({ record, href }) {
   }, [record, href]);
 }
 
+const searchAll = () => html`<a href=${changed({ from: 'oldest', live: '' })}>Search all records</a>`;
+
 /** @param {{ stream: string, isFiltered: boolean, isNewest: boolean }} props */
 function NoRecords({ stream, isFiltered, isNewest }) {
+  if (isFiltered && isNewest) {
+    return html`<${Empty} icon="search" title="No recent record matches">
+      <p>Older records were not searched. ${searchAll()}</p>
+    <//>`;
+  }
   if (isFiltered) return html`<${Empty} icon="search" title="No record matches"><p>Search is case-sensitive.</p><//>`;
   if (!isNewest) return html`<${Empty} icon="records" title="No records from this position on" />`;
   return html`<${Empty} icon="records" title="No records yet">
@@ -71,14 +78,14 @@ function Feed({ stream, shards, params }) {
       ${reader.skipped > 0 && badge('plain', `${count(reader.skipped)} skipped to keep up`)}
       ${isWide && badge('info', `${count(reader.behind.length)} shards to go`)}
       ${isNewest && isBehind && !isLoading && html`<button onClick=${restart}>Skip to the newest</button>`}
-      ${isFiltered && isNewest && html`<a href=${changed({ from: 'oldest', live: '' })}>Search all records</a>`}
+      ${isFiltered && isNewest && rows.length > 0 && searchAll()}
     </div>
     ${problem && html`<${Notice} tone="warn">
       ${problem}${others.length > 0 && ` (and ${count(others.length)} more)`}
     <//>`}
     ${rows.length > 0 ? html`<table class="records">
       <thead><tr>
-        <th class="arrived">Arrived</th><th class="key">Key</th><th class="preview">Data</th>
+        <th class="arrived">Arrived (${zone(now())})</th><th class="key">Key</th><th class="preview">Data</th>
         <th class="number wide">Shard</th><th class="number wide">Size</th>
       </tr></thead>
       <tbody>${(isReversed ? rows.toReversed() : rows).map(record => html`

@@ -1,7 +1,7 @@
 // One record, in a drawer.
 
 import { call } from '../api/client.js';
-import { bytes, localTime, shardId } from '../format.js';
+import { bytes, localTime, shardId, zone } from '../format.js';
 import { changed } from '../router.js';
 import { Dialog, useSubmit } from '../ui/dialog.js';
 import { usePoll } from '../ui/hooks.js';
@@ -48,7 +48,7 @@ function Content({ stream, record, format }) {
   });
   return html`<${Facts} items=${{
       'Partition key': record.key ? html`<code>${record.key}</code>` : 'None',
-      Arrived: localTime(record.time).replace('T', ' '),
+      Arrived: localTime(record.time) + zone(record.time),
       Shard: html`<code>${shardId(record.shard)}</code>`,
       'Sequence number': html`<code>${record.sequence}</code>`,
       Aggregate: record.part !== null && `Sub-sequence number ${record.part}`,
