@@ -2,7 +2,7 @@
 
 mod renewal;
 
-use crate::connection::{self, Connection};
+use crate::connection::{Connection, Target};
 use crate::read_metrics::{ReadMetrics, ReadMonitor};
 use crate::{ClientConfig, Error, ErrorKind, verify};
 use anabranch_runtime::{Backoff, BackoffLimits, OsRandom};
@@ -12,7 +12,6 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use tonic::transport::Endpoint;
 use tonic::{Response, Status};
 
 /// A client of one cluster. Clones share one connection.
@@ -22,7 +21,7 @@ use tonic::{Response, Status};
 #[derive(Debug, Clone)]
 pub struct Client {
     config: Arc<ClientConfig>,
-    endpoints: Arc<[Endpoint]>,
+    endpoints: Arc<[Target]>,
     current: Arc<Mutex<Current>>,
     /// Held while connecting, so that concurrent calls share one attempt.
     connecting: Arc<tokio::sync::Mutex<()>>,
@@ -52,7 +51,7 @@ impl Client {
         if let Some(credentials) = &config.credentials {
             credentials.check()?;
         }
-        let endpoints = config.endpoints.iter().map(|url| connection::endpoint(url, &config));
+        let endpoints = config.endpoints.iter().map(|url| Target::new(url, &config));
         let endpoints = endpoints.collect::<Result<_, _>>()?;
         Ok(Client {
             config: Arc::new(config),

@@ -17,8 +17,10 @@ pub struct ClientConfig {
     pub credentials: Option<Credentials>,
     /// The region that signatures name. Default: `us-east-1`.
     pub region: String,
-    /// A PEM file of certificate authorities to trust in addition to the system's.
+    /// A PEM file of certificate authorities to trust in addition to the system's. Each new connection reads it again.
     pub ca_file: Option<PathBuf>,
+    /// The name that the servers' certificates must have, instead of each endpoint's host.
+    pub tls_server_name: Option<String>,
     /// How long one attempt to connect may take. Default: 5 s.
     pub connect_timeout: Duration,
     /// How long [`Client::call`](crate::Client::call) retries. Default: 15 s.
@@ -35,6 +37,7 @@ impl ClientConfig {
             credentials: None,
             region: "us-east-1".to_owned(),
             ca_file: None,
+            tls_server_name: None,
             connect_timeout: Duration::from_secs(5),
             retry_timeout: Duration::from_secs(15),
             window_bytes: 512 << 10,
@@ -48,6 +51,7 @@ impl ClientConfig {
     /// | `credentials` | those of [`Credentials::from_env`] |
     /// | `region` | `AWS_REGION`, or else `AWS_DEFAULT_REGION` |
     /// | `ca_file` | `ANABRANCH_CA_FILE`, or else `AWS_CA_BUNDLE` |
+    /// | `tls_server_name` | `ANABRANCH_TLS_SERVER_NAME` |
     ///
     /// # Errors
     /// If only half of the credentials is set.
@@ -57,6 +61,7 @@ impl ClientConfig {
             credentials: Credentials::from_env()?,
             region: variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION")).unwrap_or(defaults.region),
             ca_file: variable("ANABRANCH_CA_FILE").or_else(|| variable("AWS_CA_BUNDLE")).map(PathBuf::from),
+            tls_server_name: variable("ANABRANCH_TLS_SERVER_NAME"),
             ..defaults
         })
     }

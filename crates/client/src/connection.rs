@@ -1,6 +1,9 @@
 //! One HTTP/2 connection to one endpoint. It signs every call.
 
 mod socket;
+mod target;
+
+pub(crate) use target::Target;
 
 use crate::error::root_cause;
 use crate::proto::account_client::AccountClient;
@@ -12,33 +15,23 @@ use crate::proto::queues_client::QueuesClient;
 use crate::proto::records_client::RecordsClient;
 use crate::proto::resources_client::ResourcesClient;
 use crate::proto::streams_client::StreamsClient;
-use crate::{ClientConfig, Credentials, Error, ErrorKind, sts};
+use crate::{ClientConfig, Credentials, Error, sts};
 use bytes::Bytes;
-use http::{Request, Response, Uri};
+use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
-use socket::{Connector, PING_INTERVAL};
+use socket::Connector;
 use std::convert::Infallible;
-use std::io::Read;
-use std::path::Path;
 use std::sync::{Arc, Once, OnceLock};
 use std::task::{Context, Poll};
-use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::body::Body;
+use tonic::transport::Channel;
 use tonic::transport::channel::ResponseFuture;
-use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint};
 use tower_service::Service;
 
 /// A response holds up to 10 MiB of records.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 16 << 20;
-/// A ping can queue behind megabytes of records, so [`socket`] detects a frozen node instead.
-const PING_TIMEOUT: Duration = Duration::from_secs(3600);
-/// Larger than the windows of all calls together, so that a call that is not read never stalls another.
-const CONNECTION_WINDOW_BYTES: u32 = 1 << 30;
-/// A server writes each frame with its own system call, and the default is 16 KiB.
-const FRAME_BYTES_MAX: u32 = 512 << 10;
-const CA_FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// A connection to one endpoint, from [`Client::connect`](crate::Client::connect). Clones share it.
 ///
@@ -71,7 +64,8 @@ impl Drop for Identity {
 }
 
 impl Connection {
-    pub(crate) async fn open(endpoint: &Endpoint, index: usize, config: &Arc<ClientConfig>) -> Result<Self, String> {
+    pub(crate) async fn open(target: &Target, index: usize, config: &Arc<ClientConfig>) -> Result<Self, String> {
+        let endpoint = target.endpoint(config);
         let probes = Arc::new(OnceLock::new());
         let connecting = endpoint.connect_with_connector(Connector { probes: Arc::downgrade(&probes) });
         let connected = tokio::time::timeout(config.connect_timeout, connecting).await;
@@ -202,70 +196,4 @@ async fn post(mut channel: Channel, request: Request<Bytes>) -> Result<Response<
         bytes.extend_from_slice(&frame.map_err(|status| root_cause(&status))?.into_data().unwrap_or_default());
     }
     Ok(Response::from_parts(head, bytes.into()))
-}
-
-/// Checks `url` and applies the settings to it.
-pub(crate) fn endpoint(url: &str, config: &ClientConfig) -> Result<Endpoint, Error> {
-    let is_valid = |uri: &Uri| {
-        let (host, authority) = (uri.host().unwrap_or_default(), uri.authority().map_or("", |part| part.as_str()));
-        matches!(uri.scheme_str(), Some("http" | "https"))
-            && !host.is_empty()
-            && (authority == host || (uri.port().is_some() && !authority.contains('@')))
-            && uri.path() == "/"
-            && uri.query().is_none()
-    };
-    let uri = url.trim().parse().ok().filter(is_valid).ok_or_else(|| {
-        Error::new(ErrorKind::Config, format!("the endpoint {url:?} is not http://HOST:PORT or https://HOST:PORT"))
-    })?;
-    let endpoint = Endpoint::from(uri)
-        .http2_keep_alive_interval(PING_INTERVAL)
-        .keep_alive_timeout(PING_TIMEOUT)
-        .keep_alive_while_idle(true)
-        .max_frame_size(FRAME_BYTES_MAX)
-        .initial_stream_window_size(config.window_bytes.clamp(1 << 16, CONNECTION_WINDOW_BYTES))
-        .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
-    if endpoint.uri().scheme_str() == Some("http") {
-        return Ok(endpoint);
-    }
-    let host = endpoint.uri().host().unwrap_or_default().trim_matches(['[', ']']);
-    let authorities = config.ca_file.as_deref().map(read_authorities).transpose()?;
-    let has_authorities = authorities.is_some();
-    let tls = ClientTlsConfig::new().domain_name(host).ca_certificates(authorities);
-    match endpoint.clone().tls_config(tls.clone().with_native_roots()) {
-        // A small container has no system roots.
-        Err(_) if has_authorities => endpoint.tls_config(tls),
-        result => result,
-    }
-    .map_err(|error| Error::new(ErrorKind::Config, format!("cannot set up TLS for {url}: {}", root_cause(&error))))
-}
-
-fn read_authorities(path: &Path) -> Result<Certificate, Error> {
-    let invalid = |cause: &str| Error::new(ErrorKind::Config, format!("the CA file {}: {cause}", path.display()));
-    let mut pem = Vec::new();
-    let read = std::fs::File::open(path).and_then(|file| file.take(CA_FILE_BYTES_MAX + 1).read_to_end(&mut pem));
-    if read.map_err(|error| invalid(&error.to_string()))? as u64 > CA_FILE_BYTES_MAX {
-        return Err(invalid("it is larger than 4 MiB"));
-    }
-    if !String::from_utf8_lossy(&pem).contains("-----BEGIN CERTIFICATE-----") {
-        return Err(invalid("it contains no certificate in PEM format"));
-    }
-    Ok(Certificate::from_pem(pem))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_endpoint_is_a_scheme_a_host_and_a_port() {
-        let config = ClientConfig::new([""]);
-        for url in ["http://broker:4567", "http://broker", " http://[::1]:4567/"] {
-            assert!(endpoint(url, &config).is_ok(), "{url}");
-        }
-        for url in
-            ["", "broker:4567", "ftp://a", "http://", "http://a:x", "http://a:70000", "http://u@a:1", "http://a/b"]
-        {
-            assert_eq!(endpoint(url, &config).err().map(|error| error.kind()), Some(ErrorKind::Config), "{url}");
-        }
-    }
 }

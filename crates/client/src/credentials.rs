@@ -1,10 +1,13 @@
 //! The key that signs calls: a given one, or the current one of a role.
 
+mod key_file;
+
 use crate::config::variable;
 use crate::role::{AssumedRole, Source};
 use crate::{Error, ErrorKind, Role};
 use anabranch_sigv4::{Signer, UNSIGNED_PAYLOAD};
 use http::{HeaderValue, Request};
+use key_file::KeyFile;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -19,6 +22,7 @@ pub struct Credentials(Kind);
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Kind {
     Key(Arc<Key>),
+    File(Arc<KeyFile>),
     Role(Arc<AssumedRole>),
 }
 
@@ -84,10 +88,21 @@ impl Credentials {
         self.key().map(|key| (key.id.clone(), key.secret.clone(), key.token.clone()))
     }
 
+    /// Follows the file that this key came from, by calling `read` at most once a second. It is public for our
+    /// commands, and is not part of the stable API.
+    #[doc(hidden)]
+    pub fn reloaded_by(self, read: impl Fn() -> Option<Credentials> + Send + 'static) -> Self {
+        match self.0 {
+            Kind::Key(first) => Credentials(Kind::File(Arc::new(KeyFile::new(first, Box::new(read))))),
+            other => Credentials(other),
+        }
+    }
+
     /// `None` until a role has been assumed.
     pub(crate) fn key(&self) -> Option<Arc<Key>> {
         match &self.0 {
             Kind::Key(key) => Some(Arc::clone(key)),
+            Kind::File(file) => Some(file.key()),
             Kind::Role(role) => role.key(),
         }
     }
@@ -103,6 +118,7 @@ impl Credentials {
     pub(crate) fn check(&self) -> Result<(), Error> {
         match &self.0 {
             Kind::Key(key) => key.check(),
+            Kind::File(file) => file.key().check(),
             Kind::Role(role) => role.caller().map_or(Ok(()), Credentials::check),
         }
     }

@@ -65,12 +65,17 @@ fn execute(command: Command) -> anyhow::Result<()> {
         Command::Completions { shell } => commands::completions::completions(shell),
         Command::Config(ConfigCommand::Example) => print(EXAMPLE),
         Command::Config(ConfigCommand::Check(args)) => print(&commands::config::check(args)?),
-        Command::Key(command) => print(&commands::key::key(&command)?),
+        // A new key that is not read is a failure.
+        Command::Key(command) => Ok(std::io::stdout().write_all(commands::key::key(&command)?.as_bytes())?),
     }
 }
 
+/// A closed pipe is no error.
 fn print(text: &str) -> anyhow::Result<()> {
-    Ok(std::io::stdout().write_all(text.as_bytes())?)
+    match std::io::stdout().write_all(text.as_bytes()) {
+        Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => Err(error.into()),
+        _ => Ok(()),
+    }
 }
 
 #[allow(clippy::print_stderr, reason = "the log is already closed")]

@@ -10,6 +10,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import programs
 import pytest
 from channels.archive import Store
 from node import binary
@@ -19,6 +20,7 @@ ROOT = Path(__file__).resolve().parents[3]
 GUIDES = [
     "docs/getting-started.md",
     "docs/guides/clients.md",
+    "docs/guides/recipes.md",
     "docs/guides/scaling.md",
     "docs/guides/distribution.md",
     "docs/guides/fan-out.md",
@@ -57,8 +59,9 @@ def _steps(page):
 
 def _environment(node):
     """The variables that getting-started.md sets, and none of the user's own AWS settings."""
+    needed = [binary(), sys.executable, programs.jq()]
     return {
-        "PATH": os.pathsep.join([str(Path(binary()).parent), str(Path(sys.executable).parent), os.environ["PATH"]]),
+        "PATH": os.pathsep.join([*(str(Path(program).parent) for program in needed), os.environ["PATH"]]),
         "ANABRANCH_ENDPOINT": node.api,
         "AWS_ENDPOINT_URL_KINESIS": node.api,
         "AWS_ACCESS_KEY_ID": "any",

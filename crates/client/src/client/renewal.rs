@@ -3,6 +3,7 @@
 //! Calls use the old connection until the new one has reached a node that serves. They never wait or fail for it.
 
 use super::Client;
+use crate::connection::Target;
 use crate::{ClientConfig, Connection};
 use anabranch_proto::health::v1::HealthCheckRequest;
 use anabranch_proto::health::v1::health_check_response::ServingStatus;
@@ -11,7 +12,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use tonic::Response;
-use tonic::transport::Endpoint;
 
 const LIFETIME_HEADER: &str = "anabranch-connection-lifetime-ms";
 /// The shortest lifetime that a node can be set to.
@@ -54,7 +54,7 @@ impl Client {
     }
 }
 
-async fn open_if_serving(endpoint: &Endpoint, index: usize, config: &Arc<ClientConfig>) -> Option<Connection> {
+async fn open_if_serving(endpoint: &Target, index: usize, config: &Arc<ClientConfig>) -> Option<Connection> {
     let connection = Connection::open(endpoint, index, config).await.ok()?;
     let mut health = HealthClient::new(connection.clone());
     let response = timeout(config.connect_timeout, health.check(HealthCheckRequest::default())).await.ok()?.ok()?;

@@ -212,7 +212,7 @@ impl Repository {
 
     /// The objects that are in no folder.
     pub(crate) async fn top(&self) -> Result<Listing, BackupError> {
-        let listed = self.store.others.list_with_delimiter(None).await.map_err(|error| self.failed(&error))?;
+        let listed = self.store.others.list_with_delimiter(None).await.map_err(|error| self.failed("", error))?;
         let modified = |object: &ObjectMeta| u64::try_from(object.last_modified.timestamp_millis()).unwrap_or(0);
         let entry = |object: &ObjectMeta| (object.location.to_string(), Timestamp::from_millis(modified(object)));
         Ok(listed.objects.iter().map(entry).collect())
@@ -224,14 +224,17 @@ impl Repository {
     }
 
     async fn put(&self, name: &str, payload: PutPayload) -> Result<(), BackupError> {
-        self.store.put(&Path::from(name), payload, PutOptions::default()).await.map_err(|error| self.failed(&error))
+        self.store
+            .put(&Path::from(name), payload, PutOptions::default())
+            .await
+            .map_err(|error| self.failed(name, error))
     }
 
     pub(crate) async fn exists(&self, name: &str) -> Result<bool, BackupError> {
         match self.store.others.head(&Path::from(name)).await {
             Ok(_) => Ok(true),
             Err(object_store::Error::NotFound { .. }) => Ok(false),
-            Err(error) => Err(self.failed(&error)),
+            Err(error) => Err(self.failed(name, error)),
         }
     }
 
@@ -239,7 +242,7 @@ impl Repository {
     pub(crate) async fn sizes(&self, folder: &str) -> Result<BTreeMap<String, u64>, BackupError> {
         let entry = |object: ObjectMeta| (String::from(object.location), object.size);
         let listed = self.store.others.list(Some(&Path::from(folder))).map_ok(entry);
-        listed.try_collect().await.map_err(|error| self.failed(&error))
+        listed.try_collect().await.map_err(|error| self.failed(folder, error))
     }
 
     /// Checks that every object of `manifest` exists and has its size.
@@ -286,9 +289,9 @@ impl Repository {
             Ok(found) if found.meta.size > OBJECT_BYTES_MAX => {
                 return Err(self.corrupt(name, format!("it has more than {OBJECT_BYTES_MAX} bytes")));
             }
-            Ok(found) => found.bytes().await.map_err(|error| self.failed(&error))?,
+            Ok(found) => found.bytes().await.map_err(|error| self.failed(name, error))?,
             Err(object_store::Error::NotFound { .. }) => return Err(self.fault(name, Fault::Missing)),
-            Err(error) => return Err(self.failed(&error)),
+            Err(error) => return Err(self.failed(name, error)),
         };
         if object.len() < HEADER_BYTES || !object.starts_with(&MAGIC) {
             return Err(self.corrupt(name, "it has no header"));
@@ -315,7 +318,7 @@ impl Repository {
         }
         match self.store.others.delete(&path).await {
             Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
-            Err(error) => Err(self.failed(&error)),
+            Err(error) => Err(self.failed(name, error)),
         }
     }
 
@@ -331,7 +334,12 @@ impl Repository {
         format!("{}/{name}", self.location.trim_end_matches('/'))
     }
 
-    fn failed(&self, error: &object_store::Error) -> BackupError {
-        BackupError::Store { location: self.location.clone(), reason: error.to_string() }
+    fn failed(&self, name: &str, error: object_store::Error) -> BackupError {
+        let mut reason = anabranch_s3::StoreError::from(error).to_string();
+        if reason.contains("UnknownIssuer") {
+            reason += "; set SSL_CERT_FILE to a PEM file with the store's certificate authority";
+        }
+        let location = if name.is_empty() { self.location.clone() } else { self.path_of(name) };
+        BackupError::Store { location, reason }
     }
 }

@@ -30,6 +30,7 @@ fn without_empty_variables(command: Command) -> Command {
 pub fn unused_variables(running: &str, environment: &Environment) -> Option<String> {
     let mut known = BTreeSet::from([SECRET_VARIABLE.to_owned(), PARENT_VARIABLE.to_owned()]);
     known.extend(anabranch_cli::S3_KEY_VARIABLES.map(str::to_owned));
+    known.extend(["ANABRANCH_TLS_SERVER_NAME".to_owned()]);
     let (cli, of_keys) = (Cli::command(), server_variables());
     let other = if running == "server" { "dev" } else { "server" };
     let mut commands: Vec<_> = cli.get_subcommands().filter(|command| command.get_name() != other).collect();

@@ -58,6 +58,10 @@ pub struct Overrides {
     pub credentials: Option<Credentials>,
     /// Replaces `assumeRoleARN` and `assumeRoleExternalId`.
     pub role: Option<Role>,
+    /// Replaces `kinesis.region`.
+    pub region: Option<String>,
+    /// Applies unless a variable names a file.
+    pub ca_file: Option<PathBuf>,
 }
 
 /// A validated configuration.
@@ -80,7 +84,10 @@ impl Config {
             let file = file.to_owned();
             move |reason| ConfigError { file, reason }
         };
-        let mut config = read_json(path).and_then(|json| Config::parse(json, overrides)).map_err(in_file(path))?;
+        let json = read_json(path).map_err(in_file(path))?;
+        let credentials = overrides.credentials.clone().or_else(|| followed_key(path, json.clone()));
+        let mut config = Config::parse(json, &Overrides { credentials, ..overrides.clone() }).map_err(in_file(path))?;
+
         let directory = path.with_file_name("agent.d");
         for file in json_files(&directory).map_err(|error| error.to_string()).map_err(in_file(&directory))? {
             config.add_flows_of(&file).map_err(in_file(&file))?;
@@ -174,17 +181,28 @@ fn endpoints(top: &mut Section, overrides: &Overrides) -> Result<Vec<String>, St
 
 fn client(top: &mut Section, urls: Vec<String>, overrides: &Overrides) -> Result<Client, String> {
     let mut config = ClientConfig::from_env(urls).map_err(|error| error.to_string())?;
-    config.region = top.text("kinesis.region")?.unwrap_or(config.region);
-    match (top.text("awsAccessKeyId")?, top.text("awsSecretAccessKey")?) {
-        (Some(id), Some(secret)) => config.credentials = Some(Credentials::new(id, secret)),
-        (None, None) => {}
-        _ => return Err("awsAccessKeyId and awsSecretAccessKey must be set together".to_owned()),
-    }
-    config.credentials = overrides.credentials.clone().or(config.credentials);
+    config.region = overrides.region.clone().or(top.text("kinesis.region")?).unwrap_or(config.region);
+    config.ca_file = config.ca_file.or(overrides.ca_file.clone());
+    config.credentials = overrides.credentials.clone().or(key(top)?).or(config.credentials);
     if let Some(role) = overrides.role.clone().or(role(top)?) {
         config.credentials = Some(Credentials::assume_role(role, config.credentials));
     }
     Client::new(config).map_err(|error| error.to_string())
+}
+
+fn key(top: &mut Section) -> Result<Option<Credentials>, String> {
+    match (top.text("awsAccessKeyId")?, top.text("awsSecretAccessKey")?) {
+        (Some(id), Some(secret)) => Ok(Some(Credentials::new(id, secret))),
+        (None, None) => Ok(None),
+        _ => Err("awsAccessKeyId and awsSecretAccessKey must be set together".to_owned()),
+    }
+}
+
+/// The agent never exits for a rejected key, so it must find the new one by itself. `json` is the content of `path`.
+fn followed_key(path: &Path, json: Value) -> Option<Credentials> {
+    let key_in = |json| key(&mut Section::new(String::new(), json).ok()?).ok()?;
+    let path = path.is_file().then(|| path.to_owned())?;
+    Some(key_in(json)?.reloaded_by(move || key_in(read_json(&path).ok()?)))
 }
 
 fn role(top: &mut Section) -> Result<Option<Role>, String> {

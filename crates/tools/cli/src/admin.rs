@@ -18,9 +18,9 @@ pub(crate) use backup::InvalidStore;
 pub use backup::S3_KEY_VARIABLES;
 pub use client::{CallError, fetch_status};
 
-use crate::args::{Listing, or_default_endpoint};
+use crate::args::{Listing, or_default_endpoint, variable};
 use crate::output;
-use crate::profile::Profile;
+use crate::profile::{Profile, Site};
 use anabranch_admin_api::{Empty, HotShards, SHARD_HOT};
 use anabranch_client::ClientConfig;
 use clap::{Args, Subcommand};
@@ -28,6 +28,7 @@ use client::AdminClient;
 use serde::Serialize;
 use std::ffi::OsString;
 use std::str::FromStr;
+use std::sync::OnceLock;
 
 #[derive(Debug, Subcommand)]
 pub enum AdminCommand {
@@ -65,7 +66,7 @@ pub(crate) async fn run(command: AdminCommand) -> anyhow::Result<()> {
     match command {
         AdminCommand::Status(args) => {
             // `/status` usually needs no credentials, so invalid ones must not fail the command.
-            let status = match args.client_with(ClientConfig::new(args.urls()))?.status().await {
+            let status = match args.client_with(ClientConfig::new(args.urls()?))?.status().await {
                 Err(client::CallError::Rejected { code, .. }) if code == "MissingAuthenticationTokenException" => {
                     args.client()?.signed_status().await?
                 }
@@ -89,7 +90,7 @@ pub(crate) async fn run(command: AdminCommand) -> anyhow::Result<()> {
 #[derive(Debug, Clone, Args)]
 pub struct ClientArgs {
     /// URLs of nodes, separated by commas. The first that works is used [default: http://127.0.0.1:4567].
-    #[arg(long, env = "ANABRANCH_ENDPOINT", value_name = "URL")]
+    #[arg(long, alias = "endpoint-url", env = "ANABRANCH_ENDPOINT", value_name = "URL")]
     endpoint: Vec<Urls>,
     /// PEM file with CAs to trust for https://, in addition to the system's [default: $AWS_CA_BUNDLE].
     #[arg(long, env = "ANABRANCH_CA_FILE", value_name = "FILE")]
@@ -98,28 +99,44 @@ pub struct ClientArgs {
     profile: Profile,
     #[command(flatten)]
     listing: Listing,
+    /// Resolved once, so that no warning is repeated.
+    #[arg(skip)]
+    target: OnceLock<Box<(Urls, Site)>>,
 }
 
 impl ClientArgs {
-    fn urls(&self) -> Vec<String> {
-        or_default_endpoint(self.endpoint.iter().flat_map(|urls| urls.0.clone()).collect())
+    fn target(&self) -> anyhow::Result<&(Urls, Site)> {
+        if let Some(target) = self.target.get() {
+            return Ok(target);
+        }
+        let site = self.profile.site()?;
+        let given = self.endpoint.iter().flat_map(|urls| urls.0.clone()).collect();
+        let urls = or_default_endpoint(given, &site).join(",").parse()?;
+        Ok(self.target.get_or_init(|| Box::new((urls, site))))
+    }
+
+    fn urls(&self) -> anyhow::Result<Vec<String>> {
+        self.target().map(|(urls, _)| urls.0.clone())
     }
 
     /// A client that signs with the credentials of the profile or the environment, if there are any.
     fn client(&self) -> anyhow::Result<AdminClient> {
-        let credentials = self.profile.credentials()?;
+        let credentials = self.profile.credentials_from(self.profile.followed_key()?)?;
         let mut config = match credentials {
-            Some(_) => ClientConfig::from_env(self.urls())?,
-            None => ClientConfig::new(self.urls()),
+            Some(_) => ClientConfig::from_env(self.urls()?)?,
+            None => ClientConfig::new(self.urls()?),
         };
         config.credentials = credentials;
-        Ok(self.client_with(config)?)
+        self.client_with(config)
     }
 
-    fn client_with(&self, mut config: ClientConfig) -> Result<AdminClient, CallError> {
+    fn client_with(&self, mut config: ClientConfig) -> anyhow::Result<AdminClient> {
         let ca_files = [self.ca_file.clone(), std::env::var_os("AWS_CA_BUNDLE")];
         config.ca_file = ca_files.into_iter().flatten().find(|path| !path.is_empty()).map(Into::into);
-        AdminClient::new(config)
+        config.tls_server_name = variable("ANABRANCH_TLS_SERVER_NAME");
+        let (_, site) = self.target()?;
+        site.apply(&mut config);
+        Ok(AdminClient::new(config)?)
     }
 
     /// Prints `value` as JSON, or else `text`.

@@ -21,7 +21,7 @@ pub struct AgentArgs {
     #[arg(long, env = "ANABRANCH_CONFIG", value_name = "FILE")]
     config: PathBuf,
     /// URL of a node, or several separated by commas [default: kinesis.endpoint in the configuration].
-    #[arg(long, env = "ANABRANCH_ENDPOINT", value_name = "URL")]
+    #[arg(long, alias = "endpoint-url", env = "ANABRANCH_ENDPOINT", value_name = "URL")]
     endpoint: Option<String>,
     /// File that stores the read positions [default: checkpointFile in the configuration, or else
     /// /var/lib/anabranch-agent/checkpoints.json].
@@ -44,11 +44,19 @@ pub struct AgentArgs {
 /// # Errors
 /// The configuration is invalid, the agent failed, or a second signal interrupted its shutdown.
 pub(crate) fn run(args: AgentArgs) -> anyhow::Result<()> {
-    let (credentials, role) = (args.profile.key()?, args.profile.role());
-    let overrides = Overrides { endpoint: args.endpoint, checkpoint_file: args.checkpoint_file, credentials, role };
+    let site = args.profile.site()?;
+    let overrides = Overrides {
+        endpoint: site.endpoint_unless(args.endpoint.as_deref()).or(args.endpoint),
+        checkpoint_file: args.checkpoint_file,
+        credentials: args.profile.followed_key()?,
+        role: args.profile.role(),
+        region: site.region.clone(),
+        ca_file: site.ca_file(),
+    };
     let config = Config::load(&args.config, &overrides)?;
     let mut warnings = config.warnings().to_vec();
     if overrides.endpoint.is_none() {
+        site.warn_if_ignored(config.endpoints());
         let used: Vec<_> = config.endpoints().iter().map(String::as_str).collect();
         warnings.extend(ignored_endpoint(&used, |name| std::env::var(name).ok()));
     }

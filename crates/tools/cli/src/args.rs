@@ -1,7 +1,7 @@
 //! The options and values that several commands share.
 
 use crate::output::note;
-use crate::profile::Profile;
+use crate::profile::{Profile, Site};
 use anabranch_client::{Client, ClientConfig};
 use anabranch_runtime::{DeferredSpan, TASK_SPAN_TARGET};
 use anabranch_telemetry::{LogFilter, LogFormat, Telemetry, TelemetryError, TelemetryOptions};
@@ -17,7 +17,7 @@ const AWS_ENDPOINT_VARIABLES: [&str; 2] = ["AWS_ENDPOINT_URL_KINESIS", "AWS_ENDP
 pub(crate) struct Connection {
     /// URLs of nodes, separated by commas. The first that works is used [default: http://127.0.0.1:4567].
     #[arg(long, env = "ANABRANCH_ENDPOINT", value_name = "URL")]
-    #[arg(global = true, value_delimiter = ',', display_order = 100)]
+    #[arg(alias = "endpoint-url", global = true, value_delimiter = ',', display_order = 100)]
     endpoint: Vec<String>,
     /// PEM file of certificate authorities to trust in addition to the system's [default: AWS_CA_BUNDLE].
     #[arg(long, env = "ANABRANCH_CA_FILE", value_name = "FILE", global = true, display_order = 101)]
@@ -32,10 +32,13 @@ impl Connection {
     }
 
     pub fn config(self) -> anyhow::Result<ClientConfig> {
-        let urls = or_default_endpoint(self.endpoint);
+        let site = self.profile.site()?;
+        let urls = or_default_endpoint(self.endpoint, &site);
         let mut config = ClientConfig::from_env(urls.iter().map(|url| url.trim()).filter(|url| !url.is_empty()))?;
         config.ca_file = self.ca_file.filter(|path| !path.is_empty()).map(Into::into).or(config.ca_file);
         config.credentials = self.profile.credentials()?;
+        site.apply(&mut config);
+        crate::hints::note_region(&config.region);
         Ok(config)
     }
 }
@@ -47,11 +50,17 @@ pub(crate) async fn connect(config: ClientConfig) -> anyhow::Result<Client> {
     Ok(client)
 }
 
-/// Returns `urls`, or else the default. It warns if AWS's tools in the same shell use another endpoint than that.
-pub(crate) fn or_default_endpoint(urls: Vec<String>) -> Vec<String> {
+/// Returns `urls`, or else the profile's, or else the default. It warns if AWS's tools use another endpoint than that.
+pub(crate) fn or_default_endpoint(urls: Vec<String>, site: &Site) -> Vec<String> {
+    if let Some(chosen) = site.endpoint_unless(Some(&urls.join(","))) {
+        return chosen.split(',').map(str::to_owned).collect();
+    }
+    // A blank value is an error, and must not select the local node.
     if !urls.is_empty() {
         return urls;
     }
+
+    site.warn_if_ignored(&[DEFAULT_ENDPOINT.to_owned()]);
     if let Some(warning) = ignored_endpoint(&[DEFAULT_ENDPOINT], |name| std::env::var(name).ok()) {
         note(&format!("WARNING: {warning}"));
     }
@@ -62,9 +71,7 @@ pub(crate) fn or_default_endpoint(urls: Vec<String>) -> Vec<String> {
 pub(crate) fn ignored_endpoint(used: &[&str], variable: impl Fn(&str) -> Option<String>) -> Option<String> {
     let set = |name| Some((name, variable(name).filter(|url| !url.trim().is_empty())?));
     let (name, url) = AWS_ENDPOINT_VARIABLES.into_iter().find_map(set)?;
-    let plain =
-        |url: &str| url.trim().trim_end_matches('/').to_ascii_lowercase().replace("//localhost:", "//127.0.0.1:");
-    used.iter().all(|used| plain(used) != plain(&url)).then(|| {
+    used.iter().all(|used| !is_same_endpoint(used, &url)).then(|| {
         format!(
             "this command uses {} and ignores {name}={url}; choose a node with --endpoint or ANABRANCH_ENDPOINT",
             used.join(",")
@@ -72,10 +79,22 @@ pub(crate) fn ignored_endpoint(used: &[&str], variable: impl Fn(&str) -> Option<
     })
 }
 
+pub(crate) fn is_same_endpoint(one: &str, other: &str) -> bool {
+    let plain =
+        |url: &str| url.trim().trim_end_matches('/').to_ascii_lowercase().replace("//localhost:", "//127.0.0.1:");
+    plain(one) == plain(other)
+}
+
+/// An empty variable counts as unset.
+pub(crate) fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct Listing {
     /// Output format.
-    #[arg(long, env = "ANABRANCH_OUTPUT", value_name = "FORMAT", value_enum, default_value_t = ListingFormat::Text)]
+    #[arg(short, long, env = "ANABRANCH_OUTPUT", value_name = "FORMAT")]
+    #[arg(value_enum, default_value_t = ListingFormat::Text)]
     pub output: ListingFormat,
 }
 

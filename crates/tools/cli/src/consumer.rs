@@ -13,7 +13,7 @@ use anyhow::{Context, bail};
 use clap::{Args, Subcommand};
 use futures::future::join_all;
 use serde::Serialize;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 const MINUTE_MILLIS: u64 = 60_000;
 
@@ -189,8 +189,17 @@ pub(crate) async fn run(args: ConsumerArgs) -> anyhow::Result<()> {
             output::list(listing, &described, to_text)
         }
         Command::Reset { group, from, kcl } => {
-            let from = from.at(times::now(client, &group.stream).await?)?;
-            if kcl { reset_kcl(client, &group, from).await } else { reset(client, &group, from).await }
+            let now = times::now(client, &group.stream).await?;
+            let from = from.at(now)?;
+            // The right to reset does not include this call.
+            let before = describe(client, &group.stream, group.name(), kcl).await.ok();
+            if kcl {
+                reset_kcl(client, &group, from).await?
+            } else {
+                reset(client, &group, from).await?
+            }
+            output::note(&positions(before.and_then(|group| group.lag_millis), from, now));
+            Ok(())
         }
         Command::Skip { group, through, force } => {
             print(&skip::skip(client, (&group.stream, group.name()), through, force).await?)
@@ -202,6 +211,22 @@ pub(crate) async fn run(args: ConsumerArgs) -> anyhow::Result<()> {
                 .await?;
             print(&format!("deleted group {} of {}", group.name(), group.stream))
         }
+    }
+}
+
+/// Describes a reset, with the time that would undo it.
+fn positions(old_lag_millis: Option<u64>, new: Start, now: SystemTime) -> String {
+    let old = match old_lag_millis {
+        None => "its old position is unknown".to_owned(),
+        Some(millis) => {
+            let time = output::timestamp(now.checked_sub(Duration::from_millis(millis)).unwrap_or(now));
+            format!("it had processed the records up to about {time}")
+        }
+    };
+    match new {
+        Start::Oldest => format!("{old}; it continues at the oldest record"),
+        Start::Latest => format!("{old}; it continues with the next new record"),
+        Start::At(time) => format!("{old}; it continues at {}", output::timestamp(time)),
     }
 }
 

@@ -3,6 +3,10 @@
 use crate::temporary;
 use anabranch_client::Error;
 use anabranch_client::ErrorKind::{self, Denied, InUse, NotFound, Throttled, TimedOut, Unavailable, UnknownOutcome};
+use std::sync::OnceLock;
+
+/// The region of the command's signatures. It replaces `{region}` in a hint.
+static REGION: OnceLock<String> = OnceLock::new();
 
 /// What selects a hint among those for one kind of error.
 enum Sign {
@@ -46,6 +50,7 @@ const HINTS: &[(&[ErrorKind], Sign, &str)] = &[
         Sign::Contains(&["credentials of an operator"]),
         "no policy can allow this. Use a key with full access, or a role with operator = true and no session policy",
     ),
+    (&[Denied], Sign::Contains(&["require_tls"]), "use an https:// endpoint with the TLS port, which is usually 4568"),
     (&[Denied], Sign::Code(Some("AccessDeniedException")), "use an access key whose policies allow this action"),
     (
         &[Denied],
@@ -55,8 +60,8 @@ const HINTS: &[(&[ErrorKind], Sign, &str)] = &[
     (
         &[Denied],
         Sign::Any,
-        "set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION to values that the server accepts, or use \
-         --profile. AWS_PROFILE has no effect",
+        "check the key, which comes from --profile or else AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. The signature \
+         names {region}, which AWS_REGION changes. AWS_PROFILE has no effect",
     ),
     (
         &[Unavailable],
@@ -87,7 +92,15 @@ const HINTS: &[(&[ErrorKind], Sign, &str)] = &[
     (&[Throttled], Sign::Any, "run the command again later"),
 ];
 
-pub(crate) fn of(error: &Error) -> Option<&'static str> {
+pub(crate) fn note_region(region: &str) {
+    REGION.get_or_init(|| format!("the region {region}"));
+}
+
+pub(crate) fn of(error: &Error) -> Option<String> {
+    template(error).map(|text| text.replace("{region}", REGION.get().map_or("a region", String::as_str)))
+}
+
+fn template(error: &Error) -> Option<&'static str> {
     // These are about the server's master keys, whatever their kind.
     if temporary::is_key_unavailable(error) {
         return Some(

@@ -65,6 +65,7 @@ pub enum DataCommand {
     /// Create, list, describe, reshard, trim or delete streams, or set their limits and retention.
     Stream(stream::StreamArgs),
     /// Write the lines of files or standard input as records, or each file as one record.
+    #[command(alias = "produce")]
     Put(put::PutArgs),
     /// Print the records of all shards as they arrive.
     Tail(read::TailArgs),
@@ -142,7 +143,7 @@ fn explain(error: &anyhow::Error) -> Failure {
     let cause = error.downcast_ref::<Error>().or_else(|| error.root_cause().downcast_ref());
     let exit_code = match cause.map(Error::kind) {
         Some(ErrorKind::Config) => WRONG_USAGE,
-        _ if error.is::<profile::InvalidProfile>() => WRONG_USAGE,
+        _ if error.is::<profile::InvalidProfile>() || error.is::<mirror::NoEndpoint>() => WRONG_USAGE,
         _ if error.is::<Interrupted>() => INTERRUPTED,
         _ => FAILED,
     };

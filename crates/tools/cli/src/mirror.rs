@@ -3,6 +3,8 @@
 mod checkpoints;
 mod side;
 
+pub(crate) use side::NoEndpoint;
+
 use crate::args::LogArgs;
 use crate::service::Service;
 use crate::times::{self, StartArg, UntilArg};
@@ -219,7 +221,9 @@ pub(crate) fn run(command: CopyCommand) -> anyhow::Result<()> {
             })
         }
         CopyCommand::Export(args) => {
-            let ExportArgs { stream, directory, source, read: ReadArgs { poll_interval, skip_expired }, copy } = *args;
+            let ExportArgs { stream, directory, mut source, read: ReadArgs { poll_interval, skip_expired }, copy } =
+                *args;
+            source.use_variables();
             let options =
                 Options { state: directory.join("export.state"), poll_interval, skip_expired, ..Options::default() };
             copy.run("export", async move {
@@ -228,7 +232,8 @@ pub(crate) fn run(command: CopyCommand) -> anyhow::Result<()> {
             })
         }
         CopyCommand::Import(args) => {
-            let ImportArgs { directory, allow_gaps, target, consents, copy } = *args;
+            let ImportArgs { directory, allow_gaps, mut target, consents, copy } = *args;
+            target.target.use_variables();
             copy.run("import", async move {
                 let source = Source::of_export(&directory, allow_gaps).await?;
                 let (target, state) = target.open(&source.name(), RETRY_TIME)?;

@@ -17,7 +17,7 @@ pub struct MultilangArgs {
     #[arg(short, long, env = "ANABRANCH_PROPERTIES_FILE", value_name = "FILE")]
     properties_file: PathBuf,
     /// URL of a node, or several separated by commas [default: kinesisEndpoint in the properties file].
-    #[arg(long, env = "ANABRANCH_ENDPOINT", value_name = "URL")]
+    #[arg(long, alias = "endpoint-url", env = "ANABRANCH_ENDPOINT", value_name = "URL")]
     endpoint: Option<String>,
     /// Handling of the lines that the processors print in addition to protocol messages.
     #[arg(long, env = "ANABRANCH_PROCESSOR_OUTPUT", value_name = "MODE", value_enum, default_value_t = Output::Log)]
@@ -39,10 +39,16 @@ enum Output {
 /// # Errors
 /// The properties file is invalid, the daemon or a processor failed, or a second signal interrupted the shutdown.
 pub(crate) fn run(args: MultilangArgs) -> anyhow::Result<()> {
-    let mut config = Config::load(&args.properties_file, args.endpoint.as_deref())?;
-    if let Some(credentials) = args.profile.credentials()? {
-        config.set_credentials(credentials);
+    let site = args.profile.site()?;
+    let endpoint = site.endpoint_unless(args.endpoint.as_deref());
+    let mut config = Config::load(&args.properties_file, endpoint.as_deref())?;
+    let client = config.client_mut();
+    client.credentials = args.profile.credentials()?;
+    site.apply(client);
+    if endpoint.is_none() {
+        site.warn_if_ignored(&client.endpoints);
     }
+
     if args.processor_output == Output::Raw {
         config.pass_output_through();
     }

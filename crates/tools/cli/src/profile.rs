@@ -1,8 +1,11 @@
-//! `--profile`: an access key from AWS's shared credentials file. `--role-arn`: a role to assume.
+//! `--profile`: an access key and a cluster from AWS's shared files. `--role-arn`: a role to assume.
 //!
 //! `AWS_PROFILE` does not select a profile. It usually names an AWS account, whose keys a node would reject.
 
 pub(crate) mod aws_config;
+mod site;
+
+pub(crate) use site::Site;
 
 use crate::lines::Lines;
 use anabranch_client::{Credentials, Role};
@@ -18,6 +21,8 @@ const KEYS: [&str; 4] = ["aws_access_key_id", "aws_secret_access_key", "aws_sess
 #[derive(Debug, Clone, Args)]
 pub(crate) struct Profile {
     /// Profile in ~/.aws/credentials or AWS_SHARED_CREDENTIALS_FILE [default: the key in AWS_ACCESS_KEY_ID].
+    ///
+    /// If it has anabranch_endpoint, there or in ~/.aws/config, it also selects that cluster with its region.
     #[arg(long, env = "ANABRANCH_PROFILE", value_name = "NAME", global = true, display_order = 102)]
     pub profile: Option<String>,
     /// Role to assume at the endpoint, with the other credentials.
@@ -40,7 +45,12 @@ pub(crate) struct InvalidProfile {
 impl Profile {
     /// The credentials of the profile or else the environment, under the role if one is given.
     pub fn credentials(&self) -> anyhow::Result<Option<Credentials>> {
-        let caller = self.key()?.or(Credentials::from_env()?);
+        self.credentials_from(self.key()?)
+    }
+
+    /// The same, with the profile's `key` already read.
+    pub fn credentials_from(&self, key: Option<Credentials>) -> anyhow::Result<Option<Credentials>> {
+        let caller = key.or(Credentials::from_env()?);
         Ok(match self.role() {
             Some(role) => Some(Credentials::assume_role(role, caller)),
             None => caller,
@@ -51,6 +61,17 @@ impl Profile {
         let mut role = Role::new(self.role_arn.as_deref().filter(|arn| !arn.is_empty())?);
         role.external_id.clone_from(&self.external_id);
         Some(role)
+    }
+
+    pub fn site(&self) -> Result<Site, InvalidProfile> {
+        self.profile.as_deref().map_or_else(|| Ok(Site::default()), Site::read)
+    }
+
+    /// A key that changes with its file, for the commands that outlast a rejection.
+    pub fn followed_key(&self) -> Result<Option<Credentials>, InvalidProfile> {
+        let profile = self.clone();
+        let read = move || credentials_path().is_file().then(|| profile.key().ok()?)?;
+        Ok(self.key()?.map(|key| key.reloaded_by(read)))
     }
 
     /// `None` without `--profile`.
@@ -67,6 +88,10 @@ fn credentials_path() -> PathBuf {
     path_in("AWS_SHARED_CREDENTIALS_FILE", "~/.aws/credentials")
 }
 
+fn config_path() -> PathBuf {
+    path_in("AWS_CONFIG_FILE", "~/.aws/config")
+}
+
 fn path_in(variable: &str, default: &str) -> PathBuf {
     let path = std::env::var_os(variable).filter(|path| !path.is_empty());
     with_home(path.map_or_else(|| default.into(), PathBuf::from))
@@ -81,43 +106,63 @@ fn with_home(path: PathBuf) -> PathBuf {
 
 type Settings = BTreeMap<&'static str, String>;
 
-/// Returns the names of all sections, and the values of `keys` in the wanted ones.
+/// What a file has for the wanted sections.
+#[derive(Default)]
+struct Parsed {
+    /// The names of all sections.
+    sections: Vec<String>,
+    values: Settings,
+    /// Each with its key, if it is about one.
+    problems: Vec<(Option<&'static str>, String)>,
+}
+
+/// Returns the names of all sections, and the values of `keys` in the wanted ones. Fails on the first problem.
 fn read_sections(
     file: impl BufRead,
     is_wanted: impl Fn(&str) -> bool,
     keys: &[&'static str],
 ) -> Result<(Vec<String>, Settings), String> {
+    let Parsed { sections, values, problems } = parse(file, is_wanted, keys)?;
+    problems.into_iter().next().map_or(Ok((sections, values)), |(_, problem)| Err(problem))
+}
+
+fn parse(file: impl BufRead, is_wanted: impl Fn(&str) -> bool, keys: &[&'static str]) -> Result<Parsed, String> {
     let mut bytes = Vec::new();
     if file.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes).map_err(|error| error.to_string())? > FILE_BYTES_MAX
     {
         return Err("the file is larger than 1 MiB".to_owned());
     }
     let mut lines = Lines::new(&bytes[..], 2 * FILE_BYTES_MAX).map_err(|error| error.to_string())?;
-    let mut profiles = Vec::<String>::new();
-    let mut values = Settings::new();
+
+    let mut parsed = Parsed::default();
     for number in 1.. {
         let Some(line) = lines.read().map_err(|error| error.to_string())? else { break };
         let whole = String::from_utf8_lossy(&line);
         let line = without_comment(&whole).trim();
         if let Some(header) = line.strip_prefix('[') {
-            let (profile, _) = header.split_once(']').ok_or_else(|| format!("line {number} lacks its closing ]"))?;
-            profiles.push(profile.trim().to_owned());
-        } else if !line.is_empty() && profiles.last().is_some_and(|profile| is_wanted(profile)) {
-            let (key, value) =
-                line.split_once(['=', ':']).ok_or_else(|| format!("line {number} is not KEY = VALUE"))?;
+            if !header.contains(']') {
+                parsed.problems.push((None, format!("line {number} lacks its closing ]")));
+            }
+            parsed.sections.extend(header.split(']').next().map(|name| name.trim().to_owned()));
+        } else if !line.is_empty() && parsed.sections.last().is_some_and(|section| is_wanted(section)) {
+            let Some((key, value)) = line.split_once(['=', ':']) else {
+                parsed.problems.push((None, format!("line {number} is not KEY = VALUE")));
+                continue;
+            };
             let Some(&known) = keys.iter().find(|known| known.eq_ignore_ascii_case(key.trim())) else { continue };
             let value = match known {
                 // A command has its own rules for quotes and comments.
                 "credential_process" => whole.trim_start()[key.len() + 1..].trim(),
                 _ => unquoted(value.trim()),
             };
-            if values.insert(known, value.to_owned()).is_some_and(|earlier| earlier != value) {
-                return Err(format!("line {number} gives {known} a second value; remove one"));
+            if parsed.values.insert(known, value.to_owned()).is_some_and(|earlier| earlier != value) {
+                parsed.problems.push((Some(known), format!("line {number} gives {known} a second value; remove one")));
             }
         }
     }
-    values.retain(|_, value| !value.is_empty());
-    Ok((profiles, values))
+
+    parsed.values.retain(|_, value| !value.is_empty());
+    Ok(parsed)
 }
 
 fn find(file: impl BufRead, name: &str) -> Result<Credentials, String> {
@@ -135,6 +180,14 @@ fn find(file: impl BufRead, name: &str) -> Result<Credentials, String> {
             Err(format!("it has no {missing}; add one, because role_arn, SSO and credential_process are not supported"))
         }
     }
+}
+
+/// The config file also has sections that are no profiles.
+fn profile_name(header: &str, is_config: bool) -> Option<&str> {
+    if !is_config || header == "default" {
+        return Some(header);
+    }
+    Some(unquoted(header.strip_prefix("profile")?.strip_prefix([' ', '\t'])?.trim()))
 }
 
 /// A comment starts with `#` or `;`, at the start of the line or after white space.

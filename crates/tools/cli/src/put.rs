@@ -1,6 +1,7 @@
 //! `anabranch put`: one record per line or per file.
 
 mod json;
+mod misread;
 mod pace;
 mod turns;
 
@@ -48,7 +49,7 @@ pub struct PutArgs {
     #[arg(long, value_name = "FORMAT", value_enum, default_value_t = Format::Lines)]
     input: Format,
     /// Partition key of all records [default: the records go to the shards in turn].
-    #[arg(long, value_name = "KEY", value_parser = key, conflicts_with = "key_field")]
+    #[arg(short, long, alias = "partition-key", value_name = "KEY", value_parser = key, conflicts_with = "key_field")]
     key: Option<String>,
     /// Read each record's data as a JSON object, and use this field as its partition key. `a.b` is a nested field.
     #[arg(long, value_name = "FIELD")]
@@ -165,19 +166,36 @@ impl Input {
             lines.bytes_max = json::line_bytes_max(self.bytes_max);
         }
         let is_json = self.format == Format::Json || matches!(self.keys, Keys::Field(_));
+        let mut is_first = true;
+        let mut has_dropped_field = false;
+
         for number in 1.. {
             let place = Place(Arc::clone(&name), Some(number));
             let Some(line) = lines.read().with_context(|| place.to_string())? else { break };
             if line.is_empty() || (is_json && line.trim_ascii().is_empty()) {
                 continue;
             }
-            let (key, data) = match self.format {
-                Format::Json => json::parse(&line).with_context(|| place.to_string())?,
-                Format::Lines | Format::File => (None, line),
-            };
+            if let Some(warning) = std::mem::take(&mut is_first).then(|| misread::warning(&line)).flatten() {
+                self.warn(&place, &warning);
+            }
+            if self.format != Format::Json {
+                self.send(place, None, line)?;
+                continue;
+            }
+
+            let (key, data) = json::parse(&line).with_context(|| place.to_string())?;
+            if !has_dropped_field && let Some(field) = json::foreign_field(&line) {
+                has_dropped_field = true;
+                let remedy = "To store whole lines, omit --input json";
+                self.warn(&place, &format!("only the data is stored, and fields such as {field:?} are not. {remedy}"));
+            }
             self.send(place, key, data)?;
         }
         Ok(())
+    }
+
+    fn warn(&self, place: &Place, warning: &str) {
+        self.bar.suspend(|| note(&format!("WARNING: {place}: {warning}")));
     }
 
     fn send(&mut self, place: Place, key: Option<String>, data: Vec<u8>) -> anyhow::Result<()> {

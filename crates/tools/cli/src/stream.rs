@@ -35,7 +35,8 @@ enum Command {
         /// Name of the stream.
         name: String,
         /// Number of shards.
-        #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u32).range(1..))]
+        #[arg(long, alias = "shard-count", value_name = "N", default_value_t = 1)]
+        #[arg(value_parser = value_parser!(u32).range(1..))]
         shards: u32,
         /// Let the number of shards follow the traffic.
         #[arg(long, conflicts_with = "shards")]
@@ -51,6 +52,7 @@ enum Command {
     #[command(alias = "list")]
     Ls(Listing),
     /// Show a stream's settings, and its shards with their parents, hash keys and write load.
+    #[command(alias = "info")]
     Describe {
         /// Name or ARN of the stream.
         stream: String,
@@ -62,7 +64,7 @@ enum Command {
         /// Name or ARN of the stream.
         stream: String,
         /// New number of open shards. By default, the server allows half to twice the current number.
-        #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..))]
+        #[arg(long, alias = "shard-count", value_name = "N", value_parser = value_parser!(u32).range(1..))]
         shards: u32,
     },
     /// Split a shard in two, and wait until that is done.

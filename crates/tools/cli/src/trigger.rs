@@ -9,7 +9,6 @@ use crate::times::{self, FROM, StartArg, start};
 use crate::values::{any_seconds, seconds};
 use anabranch_client::ConsumerConfig;
 use anabranch_trigger::{Batching, Config, Filter, Target, Trigger};
-use anyhow::Context;
 use clap::{ArgGroup, Args, value_parser};
 use http::{HeaderName, HeaderValue, Uri};
 use std::net::SocketAddr;
@@ -119,10 +118,7 @@ fn age(text: &str) -> Result<i32, &'static str> {
 impl TriggerArgs {
     async fn prepare(self) -> anyhow::Result<Trigger> {
         let settings = self.connection.config()?;
-        let authorities = match (&settings.ca_file, self.url.as_ref().and_then(Uri::scheme_str)) {
-            (Some(path), Some("https")) => anabranch_http::read_authorities(path).context("cannot use --ca-file")?,
-            _ => anabranch_https::RootCertStore::empty(),
-        };
+        let ca_file = settings.ca_file.clone();
         let client = connect(settings).await?;
         let mut consumer = ConsumerConfig::new(&self.stream, self.group);
         consumer.start = self.from.at(times::now(&client, &self.stream).await?)?;
@@ -132,7 +128,7 @@ impl TriggerArgs {
         // Records must not become too old while they wait for their batch to fill.
         let window_max = record_age_max.map_or(Duration::MAX, |age| age / 2);
         let target = match self.url {
-            Some(url) => Target::Url(Box::new(url), self.header.into_iter().collect(), authorities),
+            Some(url) => Target::Url(Box::new(url), self.header.into_iter().collect(), ca_file),
             None => Target::Command(self.exec.expect("the parser requires --url or --exec")),
         };
         let config = Config {

@@ -4,13 +4,15 @@ use crate::login::{Keys, LoginSource};
 use crate::record::millis;
 use crate::retry::{CallError, Kind, Retry};
 use anabranch_client::ClientConfig;
-use anabranch_https::{BodyError, HttpsClient, HttpsOptions, Incoming, Proxies, RootCertStore, add_system_roots};
+use anabranch_https::{
+    BodyError, HttpsClient, HttpsOptions, Incoming, Proxies, RootCertStore, add_system_roots, read_roots,
+};
 use anabranch_runtime::Progress;
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
 use http::{HeaderMap, HeaderValue, Response, Uri};
-use rustls::pki_types::{CertificateDer, pem::PemObject};
+use rustls::pki_types::ServerName;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::cell::Cell;
@@ -236,15 +238,14 @@ fn https_client(config: &ClientConfig, proxies: Proxies) -> anyhow::Result<Https
     let mut roots = RootCertStore::empty();
     if config.endpoints.iter().any(|url| !url.starts_with("http://")) {
         if let Some(path) = &config.ca_file {
-            let pem = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
-            roots.add_parsable_certificates(CertificateDer::pem_slice_iter(&pem).map_while(Result::ok));
-            ensure!(!roots.is_empty(), "{} contains no certificate in PEM format", path.display());
+            roots = read_roots(path).with_context(|| format!("cannot use {}", path.display()))?;
         }
         add_system_roots(&mut roots);
     }
     let options = HttpsOptions {
         requires_tls: false,
-        server_name: None,
+        server_name: config.tls_server_name.clone().map(ServerName::try_from).transpose()?,
+        ca_file: config.ca_file.clone(),
         connect_timeout: Some(config.connect_timeout),
         idle_time: Some(IDLE_TIME),
         buffer_bytes_max: Some(CONNECTION_BUFFER_BYTES),

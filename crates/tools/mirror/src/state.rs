@@ -147,8 +147,8 @@ impl State {
             let [was, is] = [saved, actual].map(|stream| stream.map_or("no stream".to_owned(), Identity::to_string));
             ensure!(
                 saved == actual,
-                "the {side} was deleted or re-created, or is another one: {} belongs to {was}, but found {is}. Check \
-                 --{side}, or start a new copy with a new state and an empty target",
+                "the {side} was deleted or re-created, or is another one: {0} belongs to {was}, but found {is}. Check \
+                 --{side}. To start a new copy, delete {0} and use an empty target",
                 path.display()
             );
         }

@@ -1,6 +1,6 @@
 //! Reads the properties file of MultiLangDaemon.
 
-use anabranch_client::{ClientConfig, ConsumerConfig, Credentials, Start, node_url};
+use anabranch_client::{ClientConfig, ConsumerConfig, Start, node_url};
 use anabranch_types::{BOM, without_bom};
 use java_properties::{Line, LineContent, PropertiesIter};
 use std::collections::BTreeMap;
@@ -60,9 +60,9 @@ impl Config {
         config.map_err(|problem| ConfigError { path: path.to_owned(), problem })
     }
 
-    /// Replaces the daemon's credentials. The processors do not receive them.
-    pub fn set_credentials(&mut self, credentials: Credentials) {
-        self.client.credentials = Some(credentials);
+    /// The daemon's own connection. The processors do not receive its credentials.
+    pub fn client_mut(&mut self) -> &mut ClientConfig {
+        &mut self.client
     }
 
     /// Copies the processors' own output to this process's stdout and stderr, instead of logging it.

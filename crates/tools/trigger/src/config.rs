@@ -1,7 +1,6 @@
 //! The settings and limits of a trigger.
 
 use crate::{Filter, invoke_api};
-use anabranch_https::RootCertStore;
 use http::{HeaderMap, Uri};
 use std::time::Duration;
 
@@ -28,8 +27,8 @@ pub struct Config {
 
 #[derive(Debug, Clone)]
 pub enum Target {
-    /// The authorities are trusted in addition to the system's.
-    Url(Box<Uri>, HeaderMap, RootCertStore),
+    /// The authorities in the file are trusted in addition to the system's.
+    Url(Box<Uri>, HeaderMap, Option<std::path::PathBuf>),
     /// A shell command that starts a Lambda runtime.
     Command(String),
 }

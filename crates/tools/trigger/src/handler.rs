@@ -36,8 +36,8 @@ pub(crate) enum Handler {
 impl Handler {
     pub async fn start(config: &Config, names: &Names) -> Result<Self, String> {
         Ok(match &config.target {
-            Target::Url(url, headers, roots) => {
-                Handler::Url(Arc::new(url::Endpoint::new(url, headers, roots.clone(), config)?))
+            Target::Url(url, headers, ca_file) => {
+                Handler::Url(Arc::new(url::Endpoint::new(url, headers, ca_file.clone(), config)?))
             }
             Target::Command(line) => Handler::Command(Box::new(pool::Pool::start(line, names, config.timeout).await?)),
         })

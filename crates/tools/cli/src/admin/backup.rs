@@ -305,7 +305,13 @@ async fn create(
             note(&format!("ERROR: {}", text::GAPS_REMEDY));
         }
     };
-    match job.create_every(node, interval, options, &done).await? {}
+    tokio::select! {
+        ended = job.create_every(node, interval, options, &done) => match ended? {},
+        // Only a new process can get other variables.
+        error = node.lasting_rejection() => {
+            Err(anyhow::Error::new(error).context("the cluster keeps rejecting the key; start the backup with a valid one"))
+        }
+    }
 }
 
 async fn cancel_restore(client: &ClientArgs) -> anyhow::Result<()> {

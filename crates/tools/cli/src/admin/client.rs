@@ -8,7 +8,7 @@ use anabranch_admin_api::{
 };
 use anabranch_client::{Client, ClientConfig, Connection, ErrorKind};
 use anabranch_http::BACKUP_PATH;
-use anabranch_https::{HttpsOptions, Pieces, ServerName, counted};
+use anabranch_https::{Pieces, counted, root_cause};
 use anabranch_runtime::Progress;
 use anabranch_sigv4::sha256_hex;
 use bytes::Bytes;
@@ -78,6 +78,15 @@ pub enum CallError {
 }
 
 impl CallError {
+    pub(super) fn is_about_credentials(&self) -> bool {
+        let codes = ["InvalidSignature", "UnrecognizedClient", "ExpiredToken", "AccessDenied"];
+        match self {
+            CallError::Rejected { code, .. } => codes.iter().any(|start| code.starts_with(start)),
+            CallError::Settings(text) => text.starts_with("cannot assume"),
+            _ => false,
+        }
+    }
+
     pub(super) fn is_retryable(&self) -> bool {
         match self {
             CallError::Unreachable(_) | CallError::NotReady { .. } => true,
@@ -129,12 +138,29 @@ impl AdminClient {
 
     /// A client of the one node at `url`. Its certificate must name the first endpoint, which may be a load balancer.
     pub fn of_node(&self, url: &str) -> Result<Self, CallError> {
-        let first = self.config.endpoints.first().and_then(|first| first.parse::<http::Uri>().ok());
-        let server_name = first.and_then(|first| ServerName::try_from(first.host()?.to_owned()).ok());
-        let mut config = self.config.clone();
+        let mut config = self.config_with_one_name();
         config.endpoints = vec![url.to_owned()];
-        let http1 = Http1::new(&config, HttpsOptions { server_name, ..HttpsOptions::default() })?;
+        let http1 = Http1::new(&config)?;
         Ok(AdminClient { http1: http1.into(), ..AdminClient::new(config)? })
+    }
+
+    /// A client that expects the first endpoint's certificate at all endpoints, as a Service and its pods have it.
+    pub fn with_one_name(&self) -> Result<Self, CallError> {
+        AdminClient::new(self.config_with_one_name())
+    }
+
+    fn config_with_one_name(&self) -> ClientConfig {
+        let first = self.config.endpoints.first().and_then(|first| first.parse::<http::Uri>().ok());
+        let first_host = first.and_then(|first| Some(first.host()?.trim_matches(['[', ']']).to_owned()));
+        let mut config = self.config.clone();
+        config.tls_server_name = config.tls_server_name.or(first_host);
+        config
+    }
+
+    pub fn without_credentials(&self) -> Result<Self, CallError> {
+        let mut config = self.config.clone();
+        config.credentials = None;
+        AdminClient::new(config)
     }
 
     pub async fn status(&self) -> Result<NodeStatus, CallError> {
@@ -176,9 +202,7 @@ impl AdminClient {
         let mut attempts = 0;
         loop {
             let (endpoint, connection, response) = match self.attempt(attempts, request.clone()).await {
-                Err(CallError::NoHttp2(_))
-                    if self.http1.set(Http1::new(&self.config, HttpsOptions::default())?).is_ok() =>
-                {
+                Err(CallError::NoHttp2(_)) if self.http1.set(Http1::new(&self.config)?).is_ok() => {
                     attempts = 0;
                     continue;
                 }
@@ -274,7 +298,7 @@ where
     B: hyper::body::Body<Error: Into<Box<dyn std::error::Error + Send + Sync>>>,
 {
     let (head, body) = response.into_parts();
-    let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await.map_err(|error| error.to_string())?;
+    let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await.map_err(|error| root_cause(&*error))?;
     Ok((head.status, body.to_bytes()))
 }
 

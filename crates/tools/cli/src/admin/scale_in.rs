@@ -72,7 +72,7 @@ pub(super) async fn scale_in(args: &ScaleInArgs) -> anyhow::Result<()> {
             return args.client.print(&serde_json::json!({ "removed": [] }), text);
         }
     }
-    let client = client?;
+    let client = if args.is_reversible() { client?.with_one_name()? } else { client? };
 
     let mut removal = Removal::default();
     let steps = async {

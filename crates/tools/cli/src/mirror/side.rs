@@ -1,5 +1,6 @@
 //! The options that the source and the target each have.
 
+use crate::args::variable;
 use crate::profile::{Profile, aws_config::AwsProfile};
 use anabranch_client::{ClientConfig, Credentials};
 use anabranch_mirror::{Endpoint, EndpointConfig, KeyOrigin, Login, Stream};
@@ -14,8 +15,9 @@ macro_rules! side {
     ($name:ident, $side:literal, $heading:literal) => {
         #[derive(Debug, Args)]
         pub(crate) struct $name {
-            /// URL of a Kinesis endpoint, or of several nodes separated by commas.
-            #[arg(id = $side, long = $side, value_name = "URL", required = true, value_delimiter = ',')]
+            /// URL of a Kinesis endpoint, or of several nodes separated by commas [default: the profile's
+            /// anabranch_endpoint; export and import also read ANABRANCH_ENDPOINT and ANABRANCH_PROFILE].
+            #[arg(id = $side, long = $side, value_name = "URL", value_delimiter = ',')]
             #[arg(help_heading = $heading)]
             urls: Vec<String>,
             /// Region [default: the one in an AWS host name, or else AWS_REGION].
@@ -45,16 +47,32 @@ macro_rules! side {
             /// Connect through the proxy in HTTPS_PROXY or HTTP_PROXY, except to the hosts in NO_PROXY.
             #[arg(id = concat!($side, "-use-proxy"), long = concat!($side, "-use-proxy"), help_heading = $heading)]
             uses_proxy: bool,
+            #[arg(skip)]
+            uses_variables: bool,
         }
 
         impl $name {
+            /// For a command with only this side. Without a URL, it then connects as the data commands do.
+            pub fn use_variables(&mut self) {
+                self.uses_variables = self.urls.is_empty();
+                if self.uses_variables {
+                    self.urls.extend(variable("ANABRANCH_ENDPOINT"));
+                    self.profile = self.profile.take().or_else(|| variable("ANABRANCH_PROFILE"));
+                }
+            }
+
             pub fn stream(self, name: &str, retry_time: Duration) -> anyhow::Result<Stream> {
-                let mut client = ClientConfig::from_env(self.urls.iter().map(|url| url.trim()))?;
+                let flags = Profile { profile: self.profile, role_arn: self.role_arn, external_id: self.external_id };
+                let site = flags.site()?;
+                let urls = site.endpoint_unless(Some(&self.urls.join(","))).ok_or(NoEndpoint($side))?;
+                let mut client = ClientConfig::from_env(urls.split(',').map(str::trim))?;
+                client.tls_server_name.take_if(|_| !self.uses_variables);
                 client.ca_file = self.ca_file.or(client.ca_file);
+
                 let uses_proxy = self.uses_proxy;
                 let mut config = EndpointConfig { side: $side, client, login: None, uses_proxy, retry_time };
-                let flags = Profile { profile: self.profile, role_arn: self.role_arn, external_id: self.external_id };
                 set_login(&mut config, flags, self.instance_credentials)?;
+                site.apply(&mut config.client);
                 if let Some(region) = self.region.or_else(|| config.aws_region()) {
                     config.client.region = region;
                 }
@@ -67,9 +85,9 @@ macro_rules! side {
 side!(SourceArgs, "source", "Source");
 side!(TargetArgs, "target", "Target");
 
-fn variable(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|value| !value.is_empty())
-}
+#[derive(Debug, thiserror::Error)]
+#[error("the {0} has no endpoint: pass --{0} URL, or a --{0}-profile that has anabranch_endpoint")]
+pub(crate) struct NoEndpoint(&'static str);
 
 /// `AWS_PROFILE` and `[default]` usually belong to an AWS account, so no other endpoint gets their credentials.
 fn implied_profile(config: &EndpointConfig, aws_profile: Option<String>) -> Option<String> {

@@ -1,6 +1,8 @@
 //! The mirror's profiles, which can also be in `~/.aws/config`, run a process and assume roles.
 
-use super::{InvalidProfile, KEYS, Profile, Settings, credentials_path, path_in, read_sections, unquoted, with_home};
+use super::{
+    InvalidProfile, KEYS, Profile, Settings, config_path, credentials_path, profile_name, read_sections, with_home,
+};
 use anabranch_client::{Credentials, Role};
 use anabranch_mirror::{KeyOrigin, Login};
 use std::fs::File;
@@ -52,7 +54,7 @@ struct Section<'a> {
 
 impl<'a> Section<'a> {
     fn read(name: &'a str) -> Result<Self, InvalidProfile> {
-        let config = path_in("AWS_CONFIG_FILE", "~/.aws/config");
+        let config = config_path();
         let mut section = Section { name, path: credentials_path(), settings: Settings::new() };
         let mut known = Vec::new();
         // The credentials file has precedence.
@@ -149,12 +151,4 @@ impl<'a> Section<'a> {
             Err(self.invalid("it has no aws_access_key_id, credential_process or role_arn; add one"))
         }
     }
-}
-
-/// The config file also has sections that are no profiles.
-fn profile_name(header: &str, is_config: bool) -> Option<&str> {
-    if !is_config || header == "default" {
-        return Some(header);
-    }
-    Some(unquoted(header.strip_prefix("profile")?.strip_prefix([' ', '\t'])?.trim()))
 }

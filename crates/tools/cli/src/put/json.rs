@@ -2,8 +2,24 @@
 
 use anyhow::{anyhow, bail};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
+use std::collections::BTreeMap;
 
-/// Other fields describe where the record was stored, and are ignored.
+/// The fields that `tail`, `queue receive` and `export` write. Most only describe where the record was stored.
+const OWN_FIELDS: [&str; 10] = [
+    "partition_key",
+    "data",
+    "data_base64",
+    "shard_id",
+    "sequence_number",
+    "sub_sequence_number",
+    "arrival",
+    "record_id",
+    "receipt_handle",
+    "receive_count",
+];
+const NAME_CHARS_MAX: usize = 64;
+
 #[derive(Deserialize)]
 #[serde(expecting = "an object")]
 struct JsonRecord {
@@ -33,6 +49,13 @@ pub(super) fn parse(line: &[u8]) -> anyhow::Result<(Option<String>, Vec<u8>)> {
         }
     };
     Ok((record.partition_key, data))
+}
+
+/// A field that none of our commands writes, so the line is probably the user's own event.
+pub(super) fn foreign_field(line: &[u8]) -> Option<String> {
+    let fields: BTreeMap<String, IgnoredAny> = serde_json::from_slice(line).ok()?;
+    let name = fields.into_keys().find(|name| !OWN_FIELDS.contains(&name.as_str()))?;
+    Some(name.chars().take(NAME_CHARS_MAX).collect())
 }
 
 /// The parser usually sees one line, so its line number would mislead.

@@ -30,7 +30,7 @@ pub(super) enum DeadCommand {
         #[arg(long, value_name = "N")]
         count: Option<NonZeroUsize>,
         /// Output format.
-        #[arg(long, value_name = "FORMAT", value_enum, default_value_t = Format::Json)]
+        #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t = Format::Json)]
         output: Format,
     },
     /// Deliver dead letters to the workers again, with a receive count of 0.

@@ -39,7 +39,7 @@ pub(super) struct ReceiveArgs {
     #[arg(long, value_name = "DURATION", value_parser = seconds::<0, VISIBILITY_SECONDS_MAX>)]
     visibility_timeout: Option<u32>,
     /// Output format. Only json has the receipt handles [default: data with --ack, json without].
-    #[arg(long, value_name = "FORMAT", value_enum)]
+    #[arg(short, long, value_name = "FORMAT", value_enum)]
     output: Option<Format>,
 }
 

@@ -5,11 +5,12 @@ use crate::Config;
 use crate::config::PAYLOAD_BYTES_MAX;
 use crate::invoke_api::{self, Failure};
 use anabranch_https::{HttpsClient, HttpsOptions, ResponseFuture, RootCertStore};
-use anabranch_https::{add_system_roots, counted, read_until_close, root_cause};
+use anabranch_https::{add_system_roots, counted, read_roots, read_until_close, root_cause};
 use anabranch_runtime::Progress;
 use bytes::Bytes;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, TRANSFER_ENCODING};
 use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -38,9 +39,14 @@ pub(crate) struct Endpoint {
 type Posted = Result<Result<Bytes, InvokeError>, String>;
 
 impl Endpoint {
-    pub fn new(url: &Uri, headers: &HeaderMap, mut roots: RootCertStore, config: &Config) -> Result<Self, String> {
+    pub fn new(url: &Uri, headers: &HeaderMap, ca_file: Option<PathBuf>, config: &Config) -> Result<Self, String> {
         let timeout = config.timeout;
+        let mut roots = RootCertStore::empty();
         if url.scheme_str() == Some("https") {
+            if let Some(path) = &ca_file {
+                roots =
+                    read_roots(path).map_err(|error| format!("cannot use --ca-file {}: {error}", path.display()))?;
+            }
             for error in add_system_roots(&mut roots) {
                 tracing::warn!(%error, "cannot load certificate authorities for --url");
             }
@@ -48,7 +54,9 @@ impl Endpoint {
                 return Err(format!("no certificate authority is trusted{TRUST_HINT}"));
             }
         }
+
         let options = HttpsOptions {
+            ca_file,
             // A host that drops packets must fail as unreachable, before the invocation times out.
             connect_timeout: Some(PROBE_TIME.min(timeout / 2)),
             idle_time: Some(IDLE_TIME),

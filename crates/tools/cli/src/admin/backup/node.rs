@@ -9,6 +9,7 @@ use bytes::Bytes;
 use futures::future::LocalBoxFuture;
 use std::cell::Cell;
 use std::time::Duration;
+use tokio::sync::Notify;
 
 /// How long a call is retried while the cluster is unavailable. A node can restart in that time.
 const UNAVAILABLE_MAX: Duration = Duration::from_secs(120);
@@ -16,17 +17,38 @@ const UNAVAILABLE_MAX: Duration = Duration::from_secs(120);
 const PAUSE_FIRST: Duration = Duration::from_millis(100);
 /// The longest pause between attempts. Only attempts that are this far apart are reported.
 const PAUSE_MAX: Duration = Duration::from_secs(3);
+/// A series ends if its key is rejected for so long. Nodes disagree about a new key during a rolling restart.
+const REJECTED_MAX: Duration = Duration::from_secs(60);
 
 pub(super) struct RetryingNode {
     client: AdminClient,
     env: Env,
     /// Nothing is retried until a node has responded, because the endpoints are probably wrong.
     has_responded: Cell<bool>,
+    /// Signals that a node has rejected the key.
+    rejected: Notify,
 }
 
 impl RetryingNode {
     pub fn new(client: AdminClient) -> Self {
-        RetryingNode { client, env: Env::system(), has_responded: Cell::new(false) }
+        RetryingNode { client, env: Env::system(), has_responded: Cell::new(false), rejected: Notify::new() }
+    }
+
+    /// Resolves once the cluster keeps rejecting the key. It does not wait for the next backup, which may be a day away.
+    pub async fn lasting_rejection(&self) -> CallError {
+        loop {
+            self.rejected.notified().await;
+            let until = self.env.clock.monotonic() + REJECTED_MAX;
+            // A node checks the key before it finds that this message is empty.
+            while let Some(error) =
+                self.client.call_backup(Bytes::new()).await.err().filter(CallError::is_about_credentials)
+            {
+                if self.env.clock.monotonic() >= until {
+                    return error;
+                }
+                self.env.sleep(PAUSE_MAX).await;
+            }
+        }
     }
 
     /// Any response will do, because a cluster that is unhealthy needs its backup most.
@@ -53,6 +75,10 @@ impl Node for RetryingNode {
                     Ok(reply) => return Ok(reply),
                     Err(error) => error,
                 };
+
+                if error.is_about_credentials() {
+                    self.rejected.notify_one();
+                }
                 if !error.is_retryable() || !self.has_responded.get() || env.clock.monotonic() >= until {
                     return Err(BackupError::of_call(error.to_string()));
                 }

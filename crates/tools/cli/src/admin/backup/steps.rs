@@ -11,9 +11,12 @@ pub(super) fn remaining(restored: &Restored, options: &RestoreOptions, args: &Ba
     }
 
     // Always explicit, because the operator's variable may still name the old cluster.
-    let mut cluster = format!("--endpoint {}", quoted(&args.client.urls().join(",")));
+    let mut cluster = format!("--endpoint {}", quoted(&args.client.urls().unwrap_or_default().join(",")));
     if let Some(file) = &args.client.ca_file {
         cluster += &format!(" --ca-file {}", quoted(&file.to_string_lossy()));
+    }
+    if let Some(profile) = &args.client.profile.profile {
+        cluster += &format!(" --profile {}", quoted(profile));
     }
     let location = location(args);
     let refers = if restored.backup.tier.is_some() { " --refer-to-tier" } else { "" };

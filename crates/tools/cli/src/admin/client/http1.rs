@@ -2,7 +2,9 @@
 
 use super::{CallError, Response, no_response, read_body};
 use anabranch_client::ClientConfig;
-use anabranch_https::{HttpsClient, HttpsOptions, RootCertStore, add_system_roots, counted};
+use anabranch_https::{
+    HttpsClient, HttpsOptions, RootCertStore, ServerName, add_system_roots, counted, read_roots, root_cause,
+};
 use anabranch_runtime::Progress;
 use bytes::Bytes;
 use http::{HeaderValue, Request, Uri};
@@ -13,15 +15,18 @@ pub(super) struct Http1 {
 }
 
 impl Http1 {
-    pub fn new(config: &ClientConfig, options: HttpsOptions) -> Result<Self, CallError> {
+    pub fn new(config: &ClientConfig) -> Result<Self, CallError> {
         let mut roots = RootCertStore::empty();
         if config.endpoints.iter().any(|url| url.starts_with("https://")) {
             if let Some(path) = &config.ca_file {
-                roots =
-                    anabranch_http::read_authorities(path).map_err(|error| CallError::Settings(error.to_string()))?;
+                let invalid = |error| CallError::Settings(format!("the CA file {}: {error}", path.display()));
+                roots = read_roots(path).map_err(invalid)?;
             }
             add_system_roots(&mut roots);
         }
+
+        let server_name = config.tls_server_name.clone().and_then(|name| ServerName::try_from(name).ok());
+        let options = HttpsOptions { server_name, ca_file: config.ca_file.clone(), ..HttpsOptions::default() };
         Ok(Http1 { client: HttpsClient::new(roots, options), config: config.clone() })
     }
 
@@ -33,7 +38,7 @@ impl Http1 {
     ) -> Result<http::Response<Bytes>, String> {
         *request.uri_mut() = format!("{endpoint}/").parse::<Uri>().map_err(|error| error.to_string())?;
         request.headers_mut().insert("host", HeaderValue::try_from(host).map_err(|error| error.to_string())?);
-        let (head, body) = self.client.send(request).await.map_err(|error| error.to_string())?.into_parts();
+        let (head, body) = self.client.send(request).await.map_err(|error| root_cause(&error))?.into_parts();
         let (_, body) = read_body(http::Response::new(body)).await?;
         Ok(http::Response::from_parts(head, body))
     }

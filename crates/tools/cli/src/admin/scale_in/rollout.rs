@@ -7,7 +7,6 @@ use crate::admin::client::{AdminClient, CallError};
 use crate::admin::pods::ordinal;
 use crate::admin::waiting::{Progress, wait_at_most};
 use anabranch_admin_api::{Empty, GROUP_LIST, GroupList, GroupStatus, NODE_LIST, NodeEntry, NodeList, ReplicaState};
-use anabranch_client::ClientConfig;
 use anabranch_https::{HttpsClient, HttpsOptions, RootCertStore};
 use anabranch_runtime::Env;
 use anabranch_types::{is_majority, majority};
@@ -28,7 +27,7 @@ pub(super) async fn wait_until_safe(
         return Ok(());
     }
     let poll = async || {
-        let (nodes, groups) = match layout(args, client).await {
+        let (nodes, groups) = match layout(client).await {
             Err(_) if may_be_down && rollout.serving.is_empty() => return Ok(Progress::Finished),
             layout => layout?,
         };
@@ -44,13 +43,13 @@ pub(super) async fn wait_until_safe(
     wait_at_most(args.timeout, &Env::system(), poll).await
 }
 
-async fn layout(args: &ScaleInArgs, client: &AdminClient) -> Result<(Vec<NodeEntry>, Vec<GroupStatus>), CallError> {
+async fn layout(client: &AdminClient) -> Result<(Vec<NodeEntry>, Vec<GroupStatus>), CallError> {
     match tokio::try_join!(client.call(NODE_LIST, &Empty {}), client.call(GROUP_LIST, &Empty {})) {
         Ok((NodeList { nodes, .. }, GroupList { groups })) => Ok((nodes, groups)),
         Err(error) if error.is_retryable() => Err(error),
         // The release may change the keys. `/status` needs none, but has only the groups of one node.
         Err(_) => {
-            let status = args.client.client_with(ClientConfig::new(args.client.urls()))?.status().await?;
+            let status = client.without_credentials()?.status().await?;
             Ok((status.nodes, status.groups))
         }
     }

@@ -1,0 +1,42 @@
+//! A PEM file of certificate authorities, which an operator can replace while a client runs.
+
+use rustls::RootCertStore;
+use rustls::pki_types::{CertificateDer, pem::PemObject};
+use std::fs::File;
+use std::io::{self, Read};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+const BYTES_MAX: u64 = 4 << 20;
+
+/// Changes when a file is written or replaced.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Version {
+    inode: u64,
+    bytes: u64,
+    changed: (i64, i64),
+}
+
+impl Version {
+    /// `None` for a missing file, and for a pipe, which can be read only once.
+    pub fn of(path: &Path) -> Option<Version> {
+        let file = path.metadata().ok().filter(|file| file.is_file())?;
+        Some(Version { inode: file.ino(), bytes: file.len(), changed: (file.ctime(), file.ctime_nsec()) })
+    }
+}
+
+/// # Errors
+/// If the file is unreadable, or has no valid certificate.
+pub fn read_roots(path: &Path) -> io::Result<RootCertStore> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(BYTES_MAX).read_to_end(&mut bytes)?;
+    // Concatenated files can each have a byte order mark.
+    let pem = String::from_utf8_lossy(&bytes).replace('\u{feff}', "");
+
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(CertificateDer::pem_slice_iter(pem.as_bytes()).map_while(Result::ok));
+    if roots.is_empty() {
+        return Err(io::Error::other("it contains no certificate in PEM format"));
+    }
+    Ok(roots)
+}
