@@ -66,6 +66,12 @@ tls:
   # A cert-manager issuer, such as {kind: ClusterIssuer, name: internal}.
   issuerRef: {}
   extraNames: []
+  # A Secret with the certificate for port 4568 alone. The nodes keep the one above among themselves.
+  clientSecret: ""
+  # The name that the chart's commands verify in it. Defaults to the Service's full name.
+  clientName: ""
+  # true if the system's authorities trust it, so that its Secret needs no ca.crt.
+  clientIsPublic: false
   # TLS between nodes: disabled, accept, prefer or require.
   peerMode: require
 
@@ -119,6 +125,8 @@ monitoring:
 
 # Whether pods of one role run on different Kubernetes nodes: preferred or required.
 antiAffinity: preferred
+# Whether pods of one role are spread evenly over at least three zones: preferred or required.
+zoneSpread: preferred
 affinity: {}
 priorityClassName: ""
 nodeSelector: {}

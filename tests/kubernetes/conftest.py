@@ -17,10 +17,11 @@ def release(request):
     for name, meaning in SETTINGS.items():
         if not os.environ.get(name):
             pytest.fail(f"set {name} to {meaning}", pytrace=False)
-    release = Release(*(os.environ[name] for name in SETTINGS), topology=request.param)
+    fixed_name = getattr(request.module, "RELEASE_NAME", None)
+    release = Release(*(os.environ[name] for name in SETTINGS), topology=request.param, name=fixed_name)
     release.create_namespace()
     yield release
     if getattr(request.node, "has_failed", False):
         release.print_diagnostics()
     release.delete_policies()
-    release.kubectl("delete", "namespace", release.name)
+    release.kubectl("delete", "namespace", release.namespace)

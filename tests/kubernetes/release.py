@@ -13,10 +13,11 @@ TIMEOUT = f"--timeout={WAIT_SECONDS_MAX}s"
 
 
 class Release:
-    def __init__(self, kubeconfig, image, topology):
+    def __init__(self, kubeconfig, image, topology, name=None):
         self.kubeconfig = kubeconfig
-        # Also the namespace. It is unique, so that a drain can select this release's pods.
-        self.name = f"anabranch-{secrets.token_hex(3)}"
+        self.namespace = f"anabranch-{secrets.token_hex(3)}"
+        # By default it is unique, so that a drain can select this release's pods.
+        self.name = name or self.namespace
         self.selector = f"app.kubernetes.io/name=anabranch,app.kubernetes.io/instance={self.name}"
         is_separate = topology == "separate"
         self.storage = f"{self.name}-storage" if is_separate else self.name
@@ -31,19 +32,19 @@ class Release:
         return self._kubectl(*arguments, **options).stdout
 
     def _kubectl(self, *arguments, **options):
-        command = ["kubectl", "--kubeconfig", self.kubeconfig, "--namespace", self.name, *arguments]
+        command = ["kubectl", "--kubeconfig", self.kubeconfig, "--namespace", self.namespace, *arguments]
         return programs.run(*command, **options)
 
     def helm(self, *arguments, **options):
-        command = [programs.helm(), "--kubeconfig", self.kubeconfig, "--namespace", self.name, *arguments]
+        command = [programs.helm(), "--kubeconfig", self.kubeconfig, "--namespace", self.namespace, *arguments]
         return programs.run(*command, **options)
 
     def get(self, *arguments):
         return json.loads(self.kubectl("get", *arguments, "--output=json"))
 
     def create_namespace(self):
-        self.kubectl("create", "namespace", self.name)
-        self.kubectl("label", "namespace", self.name, "pod-security.kubernetes.io/enforce=restricted")
+        self.kubectl("create", "namespace", self.namespace)
+        self.kubectl("label", "namespace", self.namespace, "pod-security.kubernetes.io/enforce=restricted")
 
     def apply(self, *options, check=True, waits=True, chart=programs.CHART, **changes):
         """Installs or upgrades with changed values, which later calls keep if this one succeeds."""
@@ -86,9 +87,9 @@ class Release:
 
         wait(lambda: all(node["replicas"] > 1 and node["leads"] for node in nodes()), lambda: f"work on {nodes()}")
 
-    def endpoint(self):
+    def endpoint(self, name="api"):
         """The Service's node port. Unlike `kubectl port-forward`, it follows the ready pods."""
-        [port] = [port for port in self.get("service", self.name)["spec"]["ports"] if port["name"] == "api"]
+        [port] = [port for port in self.get("service", self.name)["spec"]["ports"] if port["name"] == name]
         addresses = self.get("nodes")["items"][0]["status"]["addresses"]
         address = next(each["address"] for each in addresses if each["type"] == "InternalIP")
         return f"http://{address}:{port['nodePort']}"
@@ -124,6 +125,7 @@ class Release:
 
         def problem():
             workloads = self.get("statefulsets,deployments")["items"]
+            workloads = [each for each in workloads if each["metadata"]["name"] != f"{self.name}-backup"]
             pods = self.pods()
             if len(pods) != sum(workload["spec"]["replicas"] for workload in workloads):
                 return f"the pods are {list(pods)}"

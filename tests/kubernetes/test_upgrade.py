@@ -20,8 +20,9 @@ def the_last_release_is_upgraded_rolled_back_upgraded_again_and_scaled_from_3_to
     repository, tag = programs.setting("ANABRANCH_TEST_RELEASE_IMAGE", "the image of the last release").rsplit(":", 1)
     old = {"repository": repository, "tag": tag}
     new = release.values["image"]
+    reusing = ["upgrade", release.name, programs.CHART, "--reuse-values", f"--set-json=image={json.dumps(new)}"]
     steps = [
-        ("upgrade", new, lambda: release.apply(image=new)),
+        ("upgrade", new, lambda: release.helm(*reusing, "--wait")),
         ("roll back", old, lambda: release.helm("rollback", release.name, "--wait")),
         ("upgrade only the chart", old, lambda: release.apply(image=old)),
         ("upgrade again", new, lambda: release.apply(image=new)),

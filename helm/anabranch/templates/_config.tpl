@@ -20,11 +20,17 @@
   {{- $_ := set $cluster "tls" (merge (dict "authority" "/etc/anabranch/tls/ca.crt" "mode" .Values.tls.peerMode) $tls) -}}
 {{- end -}}
 {{- $config := dict "data_dir" "/var/lib/anabranch/data" "listen" "0.0.0.0:4567" "tls_listen" "0.0.0.0:4568" -}}
+{{- if .Values.tls.clientSecret -}}
+  {{- $tls = dict "certificate" "/etc/anabranch/client-tls/tls.crt" "key" "/etc/anabranch/client-tls/tls.key" -}}
+{{- end -}}
 {{- $_ := set $config "tls" $tls -}}
 {{- $_ := set $config "cluster" $cluster -}}
 {{- $_ := set $config "encryption" (dict "key_file" "/etc/anabranch/secrets/master-keys") -}}
 {{- if .Values.usersSecret -}}
   {{- $_ := set $config "users_file" "/etc/anabranch/users/users.toml" -}}
+{{- end -}}
+{{- if and (eq (toString (.Values.config.tier).location) "") (not (contains "TIER_LOCATION" (toJson .Values))) -}}
+  {{- fail "config.tier.location is empty: set it to s3://BUCKET/PREFIX" -}}
 {{- end -}}
 {{- if .withoutSecrets -}}
   {{- $config = set (omit $config "tls" "encryption" "users_file") "cluster" (omit $cluster "tls" "secret_file") -}}

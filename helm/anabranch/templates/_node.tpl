@@ -37,7 +37,12 @@ spec:
   topologySpreadConstraints:
     - topologyKey: topology.kubernetes.io/zone
       maxSkew: 1
+      {{- if and (eq (toString $root.Values.zoneSpread) "required") (not $isGateway) }}
+      whenUnsatisfiable: DoNotSchedule
+      minDomains: 3
+      {{- else }}
       whenUnsatisfiable: ScheduleAnyway
+      {{- end }}
       labelSelector: {matchLabels: {{ toJson $selector }}}
   affinity:
     {{- with $root.Values.affinity }}
@@ -69,7 +74,7 @@ spec:
         - --roles={{ .component }}
         {{- end }}
       env:
-        {{- if $root.Values.config.require_tls }}
+        {{- if include "anabranch.commandsUseTls" $root }}
         - name: ANABRANCH_ENDPOINT
           value: https://localhost:4568
         {{- end }}
@@ -131,8 +136,11 @@ spec:
         - {name: config, mountPath: /etc/anabranch/config, readOnly: true}
         - {name: secrets, mountPath: /etc/anabranch/secrets, readOnly: true}
         - {name: tls, mountPath: /etc/anabranch/tls, readOnly: true}
-        {{- if $root.Values.config.require_tls }}
+        {{- if include "anabranch.commandsUseTls" $root }}
         - {name: authority, mountPath: /etc/anabranch/authority, readOnly: true}
+        {{- end }}
+        {{- if $root.Values.tls.clientSecret }}
+        - {name: client-tls, mountPath: /etc/anabranch/client-tls, readOnly: true}
         {{- end }}
         {{- if $root.Values.usersSecret }}
         - {name: users, mountPath: /etc/anabranch/users, readOnly: true}
@@ -154,7 +162,7 @@ spec:
         items:
           - {key: cluster-secret, path: cluster-secret}
           - {key: master-keys, path: master-keys}
-    {{- if $root.Values.config.require_tls }}
+    {{- if include "anabranch.commandsUseTls" $root }}
     {{- include "anabranch.authorityVolume" $root | nindent 4 }}
     {{- end }}
     - name: tls
@@ -167,6 +175,15 @@ spec:
           {{- if ne $root.Values.tls.peerMode "disabled" }}
           - {key: ca.crt, path: ca.crt}
           {{- end }}
+    {{- with $root.Values.tls.clientSecret }}
+    - name: client-tls
+      secret:
+        secretName: {{ quote . }}
+        defaultMode: 0440
+        items:
+          - {key: tls.crt, path: tls.crt}
+          - {key: tls.key, path: tls.key}
+    {{- end }}
     {{- with $root.Values.usersSecret }}
     - name: users
       secret:

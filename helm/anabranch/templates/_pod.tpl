@@ -37,15 +37,32 @@ terminationMessagePolicy: FallbackToLogsOnError
 securityContext: {{- toYaml $security | nindent 2 }}
 {{- end -}}
 
+{{- define "anabranch.commandsUseTls" -}}
+{{- if or .Values.config.require_tls .Values.tls.clientSecret }}true{{ end -}}
+{{- end -}}
+
+{{/* The Secret of the certificate on port 4568, and a name that the certificate has. */}}
+{{- define "anabranch.clientSecretName" -}}
+{{- .Values.tls.clientSecret | default (include "anabranch.tlsSecretName" .) -}}
+{{- end -}}
+
+{{- define "anabranch.serverName" -}}
+{{- .Values.tls.clientName | default (include "anabranch.serviceHost" .) -}}
+{{- end -}}
+
 {{/* The variables with which operator commands sign their requests. */}}
 {{- define "anabranch.operatorEnv" -}}
 - name: AWS_ACCESS_KEY_ID
   valueFrom: {secretKeyRef: {name: {{ include "anabranch.secretName" . | quote }}, key: access-key}}
 - name: AWS_SECRET_ACCESS_KEY
   valueFrom: {secretKeyRef: {name: {{ include "anabranch.secretName" . | quote }}, key: secret-key}}
-{{- if .Values.config.require_tls }}
+{{- if and (include "anabranch.commandsUseTls" .) (not .Values.tls.clientIsPublic) }}
 - name: ANABRANCH_CA_FILE
   value: /etc/anabranch/authority/ca.crt
+{{- end }}
+{{- if .Values.tls.clientSecret }}
+- name: ANABRANCH_TLS_SERVER_NAME
+  value: {{ include "anabranch.serverName" . | quote }}
 {{- end }}
 {{- with .Values.config.region }}
 - name: AWS_REGION
@@ -53,10 +70,10 @@ securityContext: {{- toYaml $security | nindent 2 }}
 {{- end }}
 {{- end -}}
 
-{{/* With `config.require_tls`, commands verify the nodes with this volume. A hook can run before its Secret exists. */}}
+{{/* Commands verify the nodes with this volume. A hook can run before its Secret exists. */}}
 {{- define "anabranch.authorityVolume" -}}
 - name: authority
-  secret: {secretName: {{ include "anabranch.tlsSecretName" . | quote }}, optional: true, items: [{key: ca.crt, path: ca.crt}]}
+  secret: {secretName: {{ include "anabranch.clientSecretName" . | quote }}, optional: true, items: [{key: ca.crt, path: ca.crt}]}
 {{- end -}}
 
 {{/* Takes the root and the pod's selector, which no value overrides. */}}
@@ -93,15 +110,14 @@ spec:
       {{- include "anabranch.containerDefaults" .root | nindent 6 }}
       env:
         - name: ANABRANCH_ENDPOINT
-          {{- if .root.Values.config.require_tls }}
-          {{- /* The certificate names the Service, but no pod. */}}
-          value: https://{{ include "anabranch.serviceHost" .root }}:4568
+          {{- if include "anabranch.commandsUseTls" .root }}
+          value: {{ .endpoint | default (printf "https://%s:4568" (include "anabranch.serviceHost" .root)) }}
           {{- else }}
           value: {{ .endpoint | default (printf "http://%s:4567" (include "anabranch.plaintextHost" .root)) }}
           {{- end }}
         {{- include "anabranch.operatorEnv" .root | nindent 8 }}
       resources: {{ .resources | default (fromYaml "{requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 128Mi}}") | toJson }}
-  {{- if .root.Values.config.require_tls }}
+  {{- if include "anabranch.commandsUseTls" .root }}
       volumeMounts:
         - {name: authority, mountPath: /etc/anabranch/authority, readOnly: true}
   volumes: {{- include "anabranch.authorityVolume" .root | nindent 4 }}

@@ -22,7 +22,7 @@
 {{- $args = append $args "--s3-instance-credentials" }}
 {{- end }}
 {{- /* A backup carries every record. TLS needs the Service's name in the certificate, and its authority in ca.crt. */}}
-{{- $usesTls := and (not .Values.tls.existingSecret) (ne .Values.tls.peerMode "disabled") }}
+{{- $usesTls := and (not .Values.tls.existingSecret) (not .Values.tls.clientSecret) (ne .Values.tls.peerMode "disabled") }}
 {{- $endpoint := ternary (printf "https://%s:4568" (include "anabranch.serviceHost" .)) "" $usesTls }}
 {{- $patch := include "anabranch.backupPatch" (dict "root" . "usesTls" $usesTls) }}
 {{- $command := dict "root" . "args" $args "endpoint" $endpoint "resources" $backup.resources "patch" $patch -}}

@@ -12,7 +12,7 @@
 {{- $container := first $node.containers -}}
 {{- /* The upgrade itself may create a Secret. The check then covers everything but the Secrets' files. */ -}}
 {{- $root := dict "Values" .Values "Release" .Release -}}
-{{- range list (include "anabranch.secretName" .) (include "anabranch.tlsSecretName" .) .Values.usersSecret | compact -}}
+{{- range list (include "anabranch.secretName" .) (include "anabranch.tlsSecretName" .) .Values.tls.clientSecret .Values.usersSecret | compact -}}
   {{- if not (lookup "v1" "Secret" $.Release.Namespace .) -}}
     {{- $_ := set $root "withoutSecrets" true -}}
   {{- end -}}

@@ -4,11 +4,18 @@
 {{- $timeout := int .Values.scaleInTimeoutSeconds }}
 {{- $args := list "node" "scale-in" $set (printf "--keep=%d" $keep) (printf "--timeout=%d" $timeout) }}
 {{- $domain := include "anabranch.nodeDomain" . }}
-{{- $endpoints := list }}
-{{- range until (min 3 $keep | int) }}
-{{- $endpoints = append $endpoints (printf "http://%s-%d.%s:4567" $set . $domain) }}
+{{- $usesTls := include "anabranch.commandsUseTls" . | empty | not }}
+{{- $urls := list }}
+{{- range until $keep }}
+{{- $urls = append $urls (printf (ternary "https://%s-%d.%s:4568" "http://%s-%d.%s:4567" $usesTls) $set . $domain) }}
 {{- end }}
+{{- $endpoints := slice $urls 0 (min 3 $keep) }}
+{{- if $usesTls }}
+{{- /* The certificate names no pod, so the command expects the first host's name at all of them. */}}
+{{- $endpoints = prepend $endpoints (printf "https://%s:4568" (include "anabranch.serviceHost" .)) }}
+{{- else }}
 {{- $endpoints = append $endpoints (printf "http://%s:4567" (include "anabranch.plaintextHost" .)) }}
+{{- end }}
 {{- /* Version 0.1 accepts only one endpoint. */}}
 {{- $isFirstVersion := regexMatch `^v?0\.1\.` (toString .Values.image.tag) }}
 {{- if $isFirstVersion }}
@@ -19,10 +26,6 @@
 {{- $count := dict "name" "ANABRANCH_POD_COUNT" "valueFrom" (dict "configMapKeyRef" (dict "name" (printf "%s-scale-in" $name) "key" "replicas")) }}
 
 {{- /* The hook gets its inputs as variables, because an older image would reject the options. */}}
-{{- $urls := list }}
-{{- range until $keep }}
-{{- $urls = append $urls (printf (ternary "http://%s-%d.%s:4567" "https://%s-%d.%s:4568" (not $.Values.config.require_tls)) $set . $domain) }}
-{{- end }}
 {{- $pods := dict "name" "ANABRANCH_POD_URLS" "value" (join "," $urls) }}
 
 {{- $templates := list }}
@@ -72,6 +75,9 @@ DNS and that count, which includes unscheduled pods. The final dot keeps the res
 {{- $events = ternary $events "pre-rollback" (gt (int .spec.replicas) $keep) }}
 {{- end }}
 {{- $patch := dict "spec" (dict "containers" (list (dict "name" "anabranch" "env" $env))) }}
+{{- if $usesTls }}
+{{- include "anabranch.merge" (list $patch (include "anabranch.installedCertificate" . | fromYaml)) }}
+{{- end }}
 {{- $pod := include "anabranch.commandPod" (set $command "patch" (toYaml $patch)) | fromYaml }}
 ---
 {{ include "anabranch.hookJob" (merge (dict "name" (ternary "scale-check" "scale-in" $isOffline) "pod" $pod "retries" 0 "helm" $events "argo" "PreSync") $job) }}
@@ -90,3 +96,26 @@ metadata:
 data:
   replicas: {{ quote $keep }}
   templates: {{ join "," $templates | quote }}
+  {{- if .Values.tls.clientSecret }}
+  client-secret: {{ quote .Values.tls.clientSecret }}
+  server-name: {{ include "anabranch.serverName" . | quote }}
+  {{- end }}
+
+{{- /* The pods still serve the certificate of the installed release, which may have another name and authority. */}}
+{{- define "anabranch.installedCertificate" -}}
+{{- $map := printf "%s-scale-in" (include "anabranch.name" .) -}}
+{{- $secret := lookup "v1" "ConfigMap" .Release.Namespace $map | dig "data" "client-secret" (include "anabranch.tlsSecretName" .) -}}
+spec:
+  containers:
+    - name: anabranch
+      env:
+        - name: ANABRANCH_TLS_SERVER_NAME
+          valueFrom: {configMapKeyRef: {name: {{ $map }}, key: server-name}}
+        - {name: SSL_CERT_FILE, value: /etc/anabranch/installed/ca.crt}
+        - {name: SSL_CERT_DIR, value: /etc/ssl/certs}
+      volumeMounts:
+        - {name: installed, mountPath: /etc/anabranch/installed, readOnly: true}
+  volumes:
+    - name: installed
+      secret: {secretName: {{ quote $secret }}, items: [{key: ca.crt, path: ca.crt}]}
+{{- end }}

@@ -10,6 +10,17 @@
 {{- $isOwn := and (eq $secretName (printf "%s-tls" $name)) (hasKey $annotations "anabranch/names") (eq (get $annotations "meta.helm.sh/release-name") .Release.Name) }}
 {{- $needsPolicy := and $isOwn (not (hasKey $annotations "helm.sh/resource-policy")) }}
 
+{{- with .Values.tls.clientSecret }}
+  {{- $data := (lookup "v1" "Secret" $.Release.Namespace .).data }}
+  {{- if and $data (not (get $data "ca.crt")) (not $.Values.tls.clientIsPublic) }}
+    {{- fail (printf "the Secret %s has no ca.crt: add its certificate's authority, or set tls.clientIsPublic for a public one" .) }}
+  {{- end }}
+{{- else }}
+  {{- if or .Values.tls.clientName .Values.tls.clientIsPublic }}
+    {{- fail "tls.clientName and tls.clientIsPublic describe tls.clientSecret: set that too, or neither" }}
+  {{- end }}
+{{- end }}
+
 {{- if and .Values.tls.existingSecret .Values.tls.issuerRef }}
 {{- fail "tls.existingSecret and tls.issuerRef exclude each other: set only one" }}
 

@@ -143,6 +143,7 @@ def _run(job, files, root, endpoint=None):
     _mount(pod, files, root)
     for container in pod["spec"].get("initContainers", []) + pod["spec"]["containers"]:
         variables = _variables(container, files, "job") | {"ANABRANCH_ENDPOINT": endpoint}
+        variables |= {name: f"{root}{path}" for name, path in variables.items() if name.endswith("_FILE")}
         arguments = [_expand(each, variables).replace("=/", f"={root}/") for each in container["args"]]
         if "ANABRANCH_POD_URLS" in variables:
             variables["ANABRANCH_POD_URLS"] = endpoint
@@ -425,7 +426,7 @@ def with_require_tls_every_container_reaches_the_tls_port_and_has_its_authority(
         for container in pod["spec"]["containers"] + pod["spec"].get("initContainers", []):
             variables = {variable["name"]: variable.get("value") for variable in container["env"]}
             hosts = ["localhost", "anabranch.ns.svc.cluster.local"]
-            assert variables["ANABRANCH_ENDPOINT"] in [f"https://{host}:4568" for host in hosts], key
+            assert variables["ANABRANCH_ENDPOINT"].split(",")[0] in [f"https://{host}:4568" for host in hosts], key
             mounts = {f"{mount['mountPath']}/ca.crt": mount["name"] for mount in container["volumeMounts"]}
             assert volumes[mounts[variables["ANABRANCH_CA_FILE"]]]["secret"]["secretName"] == "own-tls", key
 
