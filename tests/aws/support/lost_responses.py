@@ -38,12 +38,13 @@ class LossyProxy:
         self.listener.close()
 
     @contextlib.contextmanager
-    def losing(self) -> Iterator[None]:
+    def losing(self, write: Callable[[], None] = lambda: None) -> Iterator[None]:
         """Enters once an acknowledgement is lost. Its client notices that only on exit, when its connection is reset."""
         assert self.delivered.wait(PATIENCE_SECONDS), "the client does not write"
         with self.lock:
             self.lost.clear()
             self.is_losing = True
+        write()
         assert self.lost.wait(PATIENCE_SECONDS), "the client has stopped writing"
         yield
         with self.lock:
