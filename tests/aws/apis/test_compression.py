@@ -72,6 +72,8 @@ def each_read_returns_compressed_chunks_only_on_request(node, client, stream, sh
 
     def consume(metadata):
         request = grpc_stubs.pb.ConsumeRequest(group={"stream": {"name": stream}, "name": os.urandom(4).hex()})
+        # A small first batch would cut the chunks.
+        request.max_records = len(EVENTS)
         events = grpc_stubs.consumer_groups(node.api).Consume(request, metadata=metadata, timeout=60)
         return next(event.records for event in events if event.HasField("records"))
 
