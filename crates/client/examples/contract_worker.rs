@@ -1,4 +1,5 @@
 //! The Rust worker of `tests/aws/contract`: `contract_worker STREAM GROUP NAME LEASE_SECONDS DELAY_MS [FAIL_PREFIX]`.
+#![allow(clippy::disallowed_methods, reason = "a client never runs in the simulator")]
 
 use anabranch_client::{Client, ClientConfig, Consumer, ConsumerConfig, Event, Lease};
 use std::io::{Write, stderr, stdout};
