@@ -1,4 +1,4 @@
-"""`cargo xtask bench consumers`: how fast coordination is on three nodes. It prints figures and judges none.
+"""`cargo xtask bench consumers`: how fast coordination and group reads are. It prints figures and judges none.
 
 docs/benchmarks/features.md describes the method.
 """
@@ -12,7 +12,9 @@ import urllib.parse
 import boto3
 import clients
 import grpc
-from grpc_stubs import pb, rpc
+import pytest
+from data_commands import Commands
+from grpc_stubs import consumer_groups, pb, rpc
 
 ROUNDS = 5
 LEASE_SECONDS = 10
@@ -163,3 +165,31 @@ def coordination_on_three_nodes(start_cluster):
             StreamName="pair", PartitionKey="k", ExplicitHashKey=str(hash_key), Data=b"x"
         )
     asyncio.run(_measure(apis))
+
+
+def _replay_seconds(api, count, max_records):
+    """From the first grant to the last record, with a checkpoint after each batch."""
+    stub = consumer_groups(api)
+    group = {"stream": {"name": "backlog"}, "name": "replay"}
+    events = stub.Consume(pb.ConsumeRequest(group=group, max_records=max_records))
+    next(event for event in events if event.HasField("granted"))
+    started = time.monotonic()
+    while count:
+        batch = next(event.records for event in events if event.HasField("records"))
+        count -= len([record.data for record in batch.records])
+        position = {"sequence_number": batch.records[-1].sequence_number}
+        stub.Checkpoint(pb.CheckpointRequest(lease=batch.lease, position=position))
+    seconds = time.monotonic() - started
+    events.cancel()
+    stub.DeleteConsumerGroup(pb.DeleteConsumerGroupRequest(group=group))
+    return seconds
+
+
+@pytest.mark.parametrize("shards", [1, 16])
+def a_fast_reader_with_small_first_batches(start_node, shards):
+    count = 300_000
+    api = start_node("--no-limits", f"--stream=backlog:{shards}").api
+    Commands(api).output("put", "backlog", stdin=(b"x" * 1000 + b"\n") * count)
+    ratios = [_replay_seconds(api, count, 10_000) / _replay_seconds(api, count, 0) for _ in range(2 * ROUNDS)]
+    spread = f"{min(ratios):.2f} to {max(ratios):.2f}"
+    print(f"\n{shards} shards: {statistics.median(ratios):.2f} of the rate with whole batches ({spread})")
