@@ -5,7 +5,6 @@ import signal
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import clients
 import grpc
@@ -13,11 +12,10 @@ import grpc_stubs
 import iam_roles
 import pytest
 import reading
-import servers
 from applications import Application, by_key
-from cluster import free_address
 from node import Node
 from projects import EXAMPLES, RUN_SECONDS_MAX, Project
+from tls_cluster import start_with_tls
 
 GO = Project("grpc-go", tools=("go",), builds=(), program="", example="")
 STREAM = "app-orders"
@@ -31,7 +29,8 @@ def commands(request):
     if request.param == "python":
         return {name: [sys.executable, EXAMPLES / f"grpc-{name}/{name}.py"] for name in names}
     GO.build()
-    # These steps depend on proto/, which `build` does not watch.
+    # These steps depend on clients/ and proto/, which `build` does not watch.
+    GO.run(f"go mod edit -replace anabranch={grpc_stubs.ROOT / 'clients/go'}", {})
     GO.run(f"sh generate.sh {grpc_stubs.ROOT / 'proto'} python -m grpc_tools.protoc", {})
     GO.run("go build -o bin/ ./...", {})
     GO.run("go vet ./...", {})
@@ -45,25 +44,12 @@ def node(tmp_path):
     node.end()
 
 
-def _start_with_tls(cluster, bundle):
-    """Returns three servers by their TLS addresses, and writes their self-signed certificates to `bundle`."""
-    members = servers.of_one_list(cluster, {number: (free_address(), free_address(), []) for number in (1, 2, 3)})
-    nodes = {free_address(): member for member in members.values()}
-    for address, member in nodes.items():
-        config = Path(member.start_command[-1])
-        config.write_text(f'tls_listen = "{address}"\n{config.read_text()}')
-    servers.start(cluster, list(nodes.values()))
-    cluster.wait_settled()
-    bundle.write_text("".join((member.data / "tls/self-signed.crt").read_text() for member in nodes.values()))
-    return {f"https://{address}": member for address, member in nodes.items()}
-
-
 def records_are_stored_once_and_processed_in_order_through_a_freeze_a_split_and_a_kill(
     commands, make_cluster, tmp_path
 ):
     cluster = make_cluster()
     variables = {"AWS_CA_BUNDLE": tmp_path / "nodes.crt", "PYTHONPATH": grpc_stubs.FOLDER}
-    nodes = _start_with_tls(cluster, variables["AWS_CA_BUNDLE"])
+    nodes = start_with_tls(cluster, variables["AWS_CA_BUNDLE"])
     frozen, killed, healthy = nodes
     kinesis = clients.kinesis(nodes[healthy].api, attempts=10)
     kinesis.create_stream(StreamName=STREAM, ShardCount=2)
@@ -83,7 +69,6 @@ def records_are_stored_once_and_processed_in_order_through_a_freeze_a_split_and_
             assert producer.poll() is None, producers.log.read_text()
 
         write()
-        # The examples set no deadlines, so only keepalive ends their calls.
         nodes[frozen].signal(signal.SIGSTOP)
         write()
         nodes[frozen].signal(signal.SIGCONT)
@@ -155,7 +140,7 @@ def an_invalid_record_an_expired_session_and_a_revoked_one_each_end_with_their_o
 
 
 def the_guide_prints_what_it_shows_and_its_resend_loop_stops_at_an_invalid_record(node):
-    guide = (grpc_stubs.ROOT / "docs/guides/grpc.md").read_text()
+    guide = (grpc_stubs.ROOT / "docs/guides/grpc.md").read_text().split("## Generate Python stubs")[1]
     program = "".join(re.findall(r"```python\n(.*?)```", guide, re.DOTALL)) + "store({3: bytes(2 << 20)})"
     command = [sys.executable, "-c", program.replace("127.0.0.1:4567", node.api.removeprefix("http://"))]
     done = subprocess.run(

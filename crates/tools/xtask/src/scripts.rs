@@ -7,10 +7,12 @@ use crate::{conda, python};
 use std::path::{Path, PathBuf};
 
 const ACTIONLINT_VERSION: &str = "1.7.12";
+/// The Go library, and the modules that need no further dependencies.
+const GO_MODULES: [&str; 3] = ["clients/go", "examples/grpc-go", "tests/aws/contract/drivers/go"];
 
-/// Runs ruff, mypy, shellcheck, actionlint and gofmt.
+/// Runs ruff, mypy, shellcheck, actionlint, gofmt and `go vet`, and checks that the libraries' stubs are current.
 ///
-/// `go vet` needs the dependencies, so it runs with the builds of tests/clients.
+/// The Go modules that need the AWS SDK are vetted with their builds in tests/clients.
 ///
 /// # Errors
 /// When one of them reports a finding.
@@ -20,7 +22,12 @@ pub fn check(workspace: &Workspace) -> anyhow::Result<()> {
     let scripts: Vec<PathBuf> = workspace.files()?.into_iter().filter(|path| is_shell(workspace, path)).collect();
     workspace::run(workspace.command("shellcheck").args(scripts))?;
     actionlint(workspace)?;
-    gofmt(workspace)
+    stubs(workspace, "python")?;
+    go(workspace)
+}
+
+fn stubs(workspace: &Workspace, language: &str) -> anyhow::Result<()> {
+    workspace::run(python::module(workspace, "clients.generate")?.args(["--check", "--only", language]))
 }
 
 fn actionlint(workspace: &Workspace) -> anyhow::Result<()> {
@@ -32,14 +39,17 @@ fn actionlint(workspace: &Workspace) -> anyhow::Result<()> {
     workspace::run(&mut workspace.command(program))
 }
 
-fn gofmt(workspace: &Workspace) -> anyhow::Result<()> {
+fn go(workspace: &Workspace) -> anyhow::Result<()> {
     if !workspace::works(workspace.command("go").arg("version")) {
-        eprintln!("   skipping gofmt: Go is not installed");
+        eprintln!("   skipping gofmt, go vet and the Go stubs: install Go 1.26 or newer");
         return Ok(());
     }
-    let unformatted = workspace::stdout_of(workspace.command("gofmt").args(["-l", "examples", "tests/clients"]))?;
+    let unformatted = workspace::stdout_of(workspace.command("gofmt").args(["-l", "clients", "examples", "tests"]))?;
     anyhow::ensure!(unformatted.is_empty(), "run `gofmt -w` on these files:\n{unformatted}");
-    Ok(())
+    for module in GO_MODULES {
+        workspace::run(workspace.command("go").args(["-C", module, "vet", "./..."]))?;
+    }
+    stubs(workspace, "go")
 }
 
 fn is_shell(workspace: &Workspace, path: &Path) -> bool {

@@ -1,0 +1,83 @@
+"""Generates the libraries' stubs from proto/. It needs Go, and the grpcio-tools of tests/aws/requirements.txt.
+
+Protobuf has one registry per process, and rejects a second copy of a file or message. The libraries' copy therefore has
+the package `anabranch_client.v1`, and an application can also load stubs of its own. The services keep their names.
+"""
+
+import argparse
+import re
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+CLIENTS = Path(__file__).resolve().parent
+ROOT = CLIENTS.parent
+PATTERNS = {"python": "anabranch_client/**/*_pb2*.py*", "go": "**/*.pb.go"}
+AGGREGATE = "anabranch_client/_kpl/aggregate.proto"
+
+
+def copy_protos(folder: Path) -> list[str]:
+    texts = {AGGREGATE: (CLIENTS / "aggregate.proto").read_text()}
+    for path in sorted((ROOT / "proto/anabranch/v1").glob("*.proto")):
+        renamed = re.sub(r'(?m)^(package |import ")anabranch\b', r"\1anabranch_client", path.read_text())
+        texts[f"anabranch_client/v1/{path.name}"] = renamed
+    for name, text in texts.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(text)
+    return list(texts)
+
+
+def go_options(protos: list[str]) -> list[str]:
+    packages = [f"M{name}=anabranch/{'internal/kpl' if name == AGGREGATE else 'anabranchv1'}" for name in protos]
+    options = []
+    for plugin in ("go", "go-grpc"):
+        # The example's module pins the plugins, so that the library need not depend on them.
+        locate = ["go", "tool", "-n", f"protoc-gen-{plugin}"]
+        program = subprocess.check_output(locate, cwd=ROOT / "examples/grpc-go", text=True).strip()
+        options.append(f"--plugin=protoc-gen-{plugin}={program}")
+        options.append(f"--{plugin}_out=module=anabranch,{','.join(packages)}:.")
+    return options
+
+
+def read_stubs(folder: Path, language: str) -> dict[Path, str]:
+    paths = [path for path in folder.glob(PATTERNS[language]) if path.suffix != ".pyc"]
+    return {path.relative_to(folder): path.read_text() for path in paths}
+
+
+def generate(language: str) -> dict[Path, str]:
+    with tempfile.TemporaryDirectory() as folder:
+        protos = copy_protos(Path(folder))
+        options = go_options(protos) if language == "go" else ["--python_out=.", "--pyi_out=.", "--grpc_python_out=."]
+        subprocess.run([sys.executable, "-m", "grpc_tools.protoc", "-I.", *options, *protos], cwd=folder, check=True)
+        stubs = read_stubs(Path(folder), language)
+
+    for path in [path for path in stubs if "_grpc." in path.name]:
+        stubs[path], service_names = re.subn(r"""(["']/?)anabranch_client\.v1\.""", r"\1anabranch.v1.", stubs[path])
+        if not service_names:
+            del stubs[path]
+    return stubs
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--check", action="store_true", help="change nothing, and fail if a stub is out of date")
+    parser.add_argument("--only", choices=PATTERNS, help="one language instead of both")
+    arguments = parser.parse_args()
+
+    for language in [arguments.only] if arguments.only else PATTERNS:
+        wanted = generate(language)
+        present = read_stubs(CLIENTS / language, language)
+        for name in sorted(name for name in wanted | present if wanted.get(name) != present.get(name)):
+            path = CLIENTS / language / name
+            if arguments.check:
+                sys.exit(f"{path.relative_to(ROOT)} is out of date: run `{sys.executable} clients/generate.py`")
+            if name in wanted:
+                path.parent.mkdir(parents=True, exist_ok=True)
+                path.write_text(wanted[name])
+            else:
+                path.unlink()
+
+
+if __name__ == "__main__":
+    main()

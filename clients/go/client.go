@@ -1,0 +1,108 @@
+// Package anabranch has a producer and a consumer group worker. Other calls use the stubs in anabranch/anabranchv1.
+package anabranch
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"regexp"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	health "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/keepalive"
+)
+
+// Client specifies where to connect, and as whom. It holds no connection. An empty field comes from its variable.
+type Client struct {
+	Endpoints []string // Default: ANABRANCH_ENDPOINT, or http://127.0.0.1:4567.
+	// Credentials runs before each call, and should cache its result. Default: AWS_ACCESS_KEY_ID and so on.
+	Credentials func(context.Context) (Credentials, error)
+	Region      string       // Default: AWS_REGION, AWS_DEFAULT_REGION, or us-east-1.
+	CAFile      string       // Default: ANABRANCH_CA_FILE, AWS_CA_BUNDLE, or the system's authorities.
+	TLS         *tls.Config  // Replaces CAFile, for example to add a client certificate.
+	AlwaysSign  bool         // Needed behind a proxy that terminates TLS.
+	Logger      *slog.Logger // Default: slog.Default().
+}
+
+var endpointPattern = regexp.MustCompile(`^(https?://)?([\w.-]+|\[[\w:.]+\])(:\d{1,5})?/?$`)
+
+// Dial opens a connection for the generated stubs, to the first endpoint that responds. Close it after use.
+func (c Client) Dial(ctx context.Context) (*grpc.ClientConn, error) {
+	if err := c.resolve(); err != nil {
+		return nil, err
+	}
+	var causes error
+	for _, endpoint := range c.Endpoints {
+		conn, err := c.open(endpoint)
+		if err != nil {
+			return nil, err
+		}
+		probe, cancel := context.WithTimeout(ctx, 5*time.Second)
+		_, err = health.NewHealthClient(conn).Check(probe, &health.HealthCheckRequest{})
+		cancel()
+		if err == nil {
+			return conn, nil
+		}
+		conn.Close()
+		causes = errors.Join(causes, fmt.Errorf("%s: %w", endpoint, AsError(err)))
+	}
+	return nil, fmt.Errorf("no endpoint responds: %w", causes)
+}
+
+// resolve fills in the defaults, and checks the settings.
+func (c *Client) resolve() (err error) {
+	c.Logger = cmp.Or(c.Logger, slog.Default())
+	c.Region = cmp.Or(c.Region, variable("AWS_REGION"), variable("AWS_DEFAULT_REGION"), "us-east-1")
+	c.CAFile = cmp.Or(c.CAFile, variable("ANABRANCH_CA_FILE"), variable("AWS_CA_BUNDLE"))
+	listed := cmp.Or(strings.Join(c.Endpoints, ","), variable("ANABRANCH_ENDPOINT"), "http://127.0.0.1:4567")
+	c.Endpoints = regexp.MustCompile(`\s*,[\s,]*`).Split(strings.Trim(listed, padding+","), -1)
+	for _, endpoint := range c.Endpoints {
+		if !endpointPattern.MatchString(endpoint) {
+			return fmt.Errorf("the endpoint %q must be a URL such as https://node-1:4568", endpoint)
+		}
+	}
+	if c.TLS == nil && c.CAFile != "" && strings.Contains(listed, "https://") {
+		if c.TLS, err = trust(c.CAFile); err != nil {
+			return fmt.Errorf("the CA file %s must be a readable file of PEM certificates in UTF-8: %w", c.CAFile, err)
+		}
+	}
+	if c.Credentials == nil {
+		_, err = c.keys(context.Background())
+	}
+	return err
+}
+
+func trust(path string) (*tls.Config, error) {
+	text, err := os.ReadFile(path)
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(regexp.MustCompile("(?m)^[\ufeff \t]+").ReplaceAll(text, nil)) {
+		return nil, cmp.Or(err, errors.New("no certificate found"))
+	}
+	return &tls.Config{RootCAs: roots}, nil
+}
+
+func (c *Client) open(endpoint string) (*grpc.ClientConn, error) {
+	parts := endpointPattern.FindStringSubmatch(endpoint)
+	auth := authenticator{client: c, host: parts[2] + cmp.Or(parts[3], ":80"), signs: true}
+	transport := insecure.NewCredentials()
+	if parts[1] == "https://" {
+		auth = authenticator{client: c, host: parts[2] + cmp.Or(parts[3], ":443"), signs: c.AlwaysSign}
+		transport = credentials.NewTLS(c.TLS)
+	}
+	return grpc.NewClient("dns:///"+auth.host,
+		grpc.WithTransportCredentials(transport),
+		grpc.WithPerRPCCredentials(auth),
+		// Without keepalive, a call to a frozen node never ends.
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}),
+		// A record can have 10 MiB, which is more than gRPC's default limit.
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(16<<20)))
+}

@@ -1,0 +1,208 @@
+package anabranch
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+
+	pb "anabranch/anabranchv1"
+)
+
+const closeTime = 10 * time.Second
+
+type lease struct {
+	*pb.ConsumeResponse_Granted
+	hashKeys *pb.HashKeyRange
+	saving   sync.Mutex // The server rejects a checkpoint that a later one has overtaken.
+
+	// The keeper's mutex guards the rest.
+	confirmedAt           time.Time // The grant confirms nothing, because it may have waited in a buffer.
+	processed, saved      *pb.RecordPosition
+	release               pb.Release
+	isInHandler, hasEnded bool
+}
+
+// keeper checkpoints and renews a worker's leases, on a connection that carries no records. Only progress or a heartbeat
+// causes a renewal. A worker whose handler hangs therefore loses its shards to the others.
+type keeper struct {
+	control link
+	wake    chan struct{}
+
+	mutex        sync.Mutex
+	leases       map[uint64]*lease // Only the handler's goroutine changes the map, the member and the lease time.
+	member       *pb.Worker
+	leaseTime    time.Duration
+	renewedAt    time.Time
+	isRenewalDue bool
+	busyTime     time.Duration
+}
+
+func (k *keeper) locked(change func()) {
+	k.mutex.Lock()
+	defer k.mutex.Unlock()
+	change()
+}
+
+// Invoke makes the keeper a connection for the stubs, which gives each call a deadline.
+func (k *keeper) Invoke(ctx context.Context, method string, request, response any, _ ...grpc.CallOption) error {
+	k.mutex.Lock()
+	limited, cancel := context.WithTimeout(ctx, min(max(k.leaseTime/3, time.Second), 5*time.Second))
+	k.mutex.Unlock()
+	defer cancel()
+	return k.control.attempt(ctx, func(conn *grpc.ClientConn) error { return conn.Invoke(limited, method, request, response) })
+}
+
+func (k *keeper) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
+	panic("records would delay the keeper's checkpoints")
+}
+
+// retry continues until the context ends. Leases outlast an outage, so giving up earlier would repeat records.
+func (k *keeper) retry(ctx context.Context, attempt func(context.Context) error) error {
+	for failures := 0; ; failures++ {
+		err := attempt(ctx)
+		if !k.control.isTemporary(err) {
+			return err
+		}
+		if pause(ctx, failures); ctx.Err() != nil {
+			return err
+		}
+	}
+}
+
+// enter lets the handler start with at least two thirds of the lease time, and returns the time left. It returns 0 if
+// the lease has ended.
+func (k *keeper) enter(ctx context.Context, l *lease) (time.Duration, error) {
+	for ctx.Err() == nil {
+		k.mutex.Lock()
+		used := age(l.confirmedAt)
+		hasEnded := l.hasEnded
+		l.isInHandler = !hasEnded && l.release == pb.Release_RELEASE_UNSPECIFIED && used < min(k.leaseTime/3, 5*time.Second)
+		k.mutex.Unlock()
+		if l.isInHandler {
+			return k.leaseTime - used, nil
+		}
+		if err := k.retry(ctx, func(ctx context.Context) error { return k.checkpoint(ctx, l, true) }); err != nil || hasEnded {
+			return 0, err
+		}
+	}
+	return 0, ctx.Err()
+}
+
+// checkpoint stores the progress, and confirms or releases the lease. Unless forced, it skips a lease without changes.
+func (k *keeper) checkpoint(ctx context.Context, l *lease, isForced bool) error {
+	l.saving.Lock()
+	defer l.saving.Unlock()
+	k.mutex.Lock()
+	defer k.mutex.Unlock()
+	request := &pb.CheckpointRequest{Lease: l.Lease, Position: l.processed}
+	releases := !l.isInHandler && l.release != pb.Release_RELEASE_UNSPECIFIED
+	if releases {
+		request.Release = l.release
+	}
+	if l.hasEnded || !(isForced || releases || l.processed != l.saved) {
+		return nil
+	}
+
+	sentAt := time.Now()
+	k.mutex.Unlock()
+	response, err := pb.NewConsumerGroupsClient(k).Checkpoint(ctx, request)
+	k.mutex.Lock()
+	switch {
+	case AsError(err).Status == codes.Aborted:
+		k.lose(l)
+	case err != nil:
+		return err
+	case releases:
+		l.hasEnded = true
+	case response.Revoked:
+		l.release = max(l.release, pb.Release_RELEASE_HAND_OVER)
+	default:
+		l.confirmedAt = sentAt
+		k.renewedAt = sentAt
+	}
+	l.saved = request.Position
+	return nil
+}
+
+func (k *keeper) lose(l *lease) {
+	if !l.hasEnded && l.processed != l.saved && l.release == pb.Release_RELEASE_UNSPECIFIED {
+		k.control.client.Logger.Warn("lost a lease: its records since the last checkpoint will repeat", "shard", l.Lease.ShardId)
+	}
+	l.hasEnded = true
+}
+
+// dropLeases stores all progress first.
+func (k *keeper) dropLeases(ctx context.Context) error {
+	for _, l := range k.leases {
+		if err := k.checkpoint(ctx, l, false); err != nil {
+			return err
+		}
+	}
+	k.locked(func() { k.leases = map[uint64]*lease{} })
+	return nil
+}
+
+func (k *keeper) close(ctx context.Context) error {
+	defer k.control.close()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTime)
+	defer cancel()
+	if err := k.retry(ctx, k.dropLeases); err != nil || k.member == nil {
+		return err
+	}
+	// If this fails, the leases expire.
+	_ = k.retry(ctx, func(ctx context.Context) error {
+		_, err := pb.NewConsumerGroupsClient(k).Leave(ctx, &pb.LeaveRequest{Worker: k.member})
+		return err
+	})
+	return nil
+}
+
+// run ignores failures. A lasting one also reaches the handler's goroutine, through Consume or enter.
+func (k *keeper) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		var calls sync.WaitGroup
+		k.mutex.Lock()
+		interval := min(k.leaseTime/6, time.Second)
+		// The events of a busy worker wait behind records, so only a checkpoint reveals a revoked lease in time.
+		isBusy := k.busyTime > interval/2
+		k.busyTime = 0
+		for _, l := range k.leases {
+			calls.Go(func() { _ = k.checkpoint(ctx, l, isBusy) })
+		}
+		if member := k.member; k.isRenewalDue {
+			calls.Go(func() { k.renew(ctx, member) })
+		}
+		k.mutex.Unlock()
+		calls.Wait()
+
+		select {
+		case <-ctx.Done():
+		case <-k.wake:
+		case <-time.After(interval):
+		}
+	}
+}
+
+func (k *keeper) renew(ctx context.Context, member *pb.Worker) {
+	sentAt := time.Now()
+	if _, err := pb.NewConsumerGroupsClient(k).Renew(ctx, &pb.RenewRequest{Worker: member}); err == nil {
+		k.mutex.Lock()
+		defer k.mutex.Unlock()
+		k.isRenewalDue = false
+		k.renewedAt = sentAt
+	}
+}
+
+func (k *keeper) heartbeat(heartbeat *pb.ConsumeResponse_Heartbeat) {
+	k.mutex.Lock()
+	defer k.mutex.Unlock()
+	k.member = heartbeat.Worker
+	k.isRenewalDue = true
+	k.leaseTime = heartbeat.LeaseTime.AsDuration()
+	if len(k.wake) == 0 {
+		k.wake <- struct{}{}
+	}
+}

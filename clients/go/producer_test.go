@@ -1,0 +1,121 @@
+package anabranch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	pb "anabranch/anabranchv1"
+)
+
+func TestRecordsBeyondBothCreditsAreStoredInOrderFromAReusedSlice(t *testing.T) {
+	f := newFixture(t, 1)
+	sent := []string{"first", strings.Repeat("x", 5<<20)}
+	for number := range recordCredits + 500 {
+		sent = append(sent, fmt.Sprint(number))
+	}
+	sent = append(sent, "end")
+
+	producer := must(NewProducer(f.stream, ProducerOptions{Client: f.client}))
+	var reused []byte
+	for _, data := range sent {
+		reused = append(reused[:0], data...)
+		must(producer.Put(f.ctx, "key", reused))
+	}
+	equal(t, producer.Close(f.ctx), nil)
+	equal(t, slices.Concat(must(f.batches(f.worker(0), nil))...), sent)
+}
+
+func TestAnInvalidRecordFailsAloneAndOneFlushReturnsItsError(t *testing.T) {
+	f := newFixture(t, 1)
+	producer := must(NewProducer(f.stream, ProducerOptions{Client: f.client, Linger: time.Hour}))
+	invalid := must(producer.PutEntry(f.ctx, &pb.PutEntry{PartitionKey: "key", ExplicitHashKey: new("ten")}))
+	valid := must(producer.Put(f.ctx, "key", []byte("end")))
+	_, err := producer.Put(f.ctx, "\xff", nil)
+	equal(t, strings.Contains(err.Error(), "must be UTF-8"), true)
+
+	flushErr := producer.Flush(f.ctx)
+	_, err = invalid.Wait(f.ctx)
+	equal(t, flushErr, err)
+	equal(t, AsError(err).Code, "InvalidArgumentException")
+	equal(t, must(valid.Wait(f.ctx)).ShardID, "shardId-000000000000")
+	equal(t, producer.Close(f.ctx), nil)
+	_, err = producer.Put(f.ctx, "key", nil)
+	equal(t, AsError(err).Code, "Closed")
+}
+
+func TestAFullBufferBlocksAndACloseThatTimesOutFailsTheRest(t *testing.T) {
+	silent := must(net.Listen("tcp", "127.0.0.1:0"))
+	defer silent.Close()
+	client := Client{Endpoints: []string{silent.Addr().String()}}
+	producer := must(NewProducer("orders", ProducerOptions{Client: client, BufferBytes: 1}))
+	waiting := must(producer.Put(t.Context(), "key", nil))
+
+	brief, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+	defer cancel()
+	_, err := producer.Put(brief, "key", nil)
+	equal(t, errors.Is(err, context.DeadlineExceeded), true)
+	equal(t, errors.Is(producer.Close(brief), context.DeadlineExceeded), true)
+	_, err = waiting.Wait(t.Context())
+	equal(t, AsError(err), errClosed)
+}
+
+func TestARecordFailsWithTheCauseAfterTheRetryTimeout(t *testing.T) {
+	f := newFixture(t, 1)
+	f.client.Credentials = func(context.Context) (Credentials, error) { return Credentials{}, errors.New("locked") }
+	producer := must(NewProducer(f.stream, ProducerOptions{Client: f.client, RetryTimeout: 50 * time.Millisecond}))
+	must(producer.Put(f.ctx, "key", nil))
+	err := producer.Close(f.ctx)
+	equal(t, AsError(err).Code, "TimedOut")
+	equal(t, strings.HasSuffix(err.Error(), "the credentials function failed: locked"), true)
+}
+
+func TestAMissingStreamStopsTheProducer(t *testing.T) {
+	f := newFixture(t, 1)
+	producer := must(NewProducer(f.stream+"-missing", ProducerOptions{Client: f.client}))
+	must(producer.Put(f.ctx, "key", nil))
+	equal(t, AsError(producer.Flush(f.ctx)).Code, "ResourceNotFoundException")
+	_, err := producer.Put(f.ctx, "key", nil)
+	equal(t, AsError(err).Code, "ResourceNotFoundException")
+}
+
+func TestRecordsWithOneInvalidKeyFailInOneCall(t *testing.T) {
+	f := newFixture(t, 1)
+	calls := 0
+	f.client.Credentials = func(context.Context) (Credentials, error) {
+		calls++
+		return Credentials{}, nil
+	}
+	producer := must(NewProducer(f.stream, ProducerOptions{Client: f.client, Linger: time.Hour}))
+	for range 50 {
+		must(producer.Put(f.ctx, "", nil))
+	}
+	equal(t, AsError(producer.Close(f.ctx)).Code, "ValidationException")
+	equal(t, calls, 1)
+}
+
+func TestThrottledRecordsOutlastTheRetryTimeoutWhileTheShardAcceptsOthers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes 20 s, and needs a node with limits")
+	}
+	f := newFixture(t, 1)
+	limits := &pb.StreamLimits{
+		Mode: pb.LimitsMode_LIMITS_MODE_CUSTOM, WriteRecordsPerSecond: 5, WriteBytesPerSecond: 1 << 20,
+		ReadBytesPerSecond: 1 << 20, ReadCallsPerSecond: 5, ConsumerReadBytesPerSecond: 1 << 20,
+	}
+	must(pb.NewStreamsClient(f.conn).UpdateStreamLimits(f.ctx, &pb.UpdateStreamLimitsRequest{Stream: streamRef(f.stream), Limits: limits}))
+	var log strings.Builder
+	f.client.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	producer := must(NewProducer(f.stream, ProducerOptions{Client: f.client, RetryTimeout: 3 * time.Second}))
+	for range 100 {
+		must(producer.Put(f.ctx, "key", nil))
+	}
+	equal(t, producer.Close(f.ctx), nil)
+	equal(t, strings.Count(log.String(), "ProvisionedThroughputExceededException") >= 2, true)
+}

@@ -1,0 +1,75 @@
+package anabranch
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	pb "anabranch/anabranchv1"
+)
+
+func (f fixture) memberCount() uint32 {
+	request := &pb.ListConsumerGroupsRequest{Stream: streamRef(f.stream)}
+	return must(pb.NewConsumerGroupsClient(f.conn).ListConsumerGroups(f.ctx, request)).Groups[0].WorkerCount
+}
+
+func TestTheNextWorkerContinuesAtTheFailedBatchInsideAnAggregate(t *testing.T) {
+	f := newFixture(t, 2)
+	parts := []part{{"key", "0", "misrouted"}}
+	for _, data := range []string{"0", "1", "2", "3", "4"} {
+		parts = append(parts, part{"key", allHashKeys.End, data})
+	}
+	packed := string(aggregate("other", parts...))
+	f.put(packed, "end")
+
+	// The worker must not take this for a failure of its own call.
+	var failure error = &Error{Message: "from the handler", Status: codes.Unavailable}
+	batches, err := f.batches(f.worker(2), func(call int) error { return map[int]error{2: failure}[call] })
+	equal(t, err, failure)
+	equal(t, batches, [][]string{{"0", "1"}, {"2", "3"}})
+	equal(t, f.memberCount(), 0)
+	equal(t, must(f.batches(f.worker(3), nil)), [][]string{{"2", "3", "4"}, {"end"}})
+
+	whole := Worker{Client: f.client, Stream: f.stream, Group: "whole", KeepAggregates: true}
+	equal(t, must(f.batches(whole, nil)), [][]string{{packed, "end"}})
+}
+
+func TestABatchThatOutlastsItsLeaseIsReportedAndReturnsInSmallerOnes(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 1)
+	f.put("0", "1", "end")
+	var log strings.Builder
+	worker := f.worker(2)
+	worker.LeaseTime = time.Second
+	worker.Client.Logger = slog.New(slog.NewTextHandler(&log, nil))
+
+	batches := must(f.batches(worker, func(call int) error {
+		for call == 1 && f.memberCount() > 0 {
+			pause(f.ctx, 0)
+		}
+		return nil
+	}))
+	equal(t, batches[:2], [][]string{{"0", "1"}, {"0"}})
+	equal(t, strings.Contains(log.String(), "outlasted its lease"), true)
+	equal(t, strings.Contains(log.String(), "same name"), false)
+}
+
+func TestOneOfTwoWorkersWithOneNameEndsWithTheCause(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 1)
+	worker := f.worker(0)
+	worker.Name = "twin"
+	ctx, stop := context.WithCancel(f.ctx)
+	results := make(chan error)
+	for range 2 {
+		go func() { results <- worker.Run(ctx, func(context.Context, Record) error { return nil }) }()
+	}
+	first := <-results
+	stop()
+	equal(t, <-results, nil)
+	equal(t, AsError(first).Code, "DuplicateWorkerName")
+}

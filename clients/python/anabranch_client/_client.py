@@ -1,0 +1,136 @@
+"""The settings of a cluster, and channels that use them."""
+
+import os
+import re
+import ssl
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Any
+
+import grpc
+
+from ._credentials import Credentials, basic, from_environment, signed, variable
+from ._errors import Error
+
+_OPTIONS = [
+    # A connection for each channel. In a proxy, checkpoints would otherwise wait behind records.
+    ("grpc.use_local_subchannel_pool", 1),
+    # A record can have 10 MiB, which is more than gRPC's default limit.
+    ("grpc.max_receive_message_length", 16 << 20),
+    # Without keepalive, a call to a frozen node never ends.
+    ("grpc.keepalive_time_ms", 10_000),
+    ("grpc.keepalive_timeout_ms", 5_000),
+    ("grpc.http2.ping_timeout_ms", 5_000),
+    ("grpc.http2.max_pings_without_data", 0),
+]
+_grpc_process: int | None = None
+
+
+def claim_process() -> None:
+    """gRPC's threads do not survive a fork, and an inherited writer id would have new records taken for resends."""
+    global _grpc_process
+    _grpc_process = _grpc_process or os.getpid()
+    if is_forked():
+        raise RuntimeError(
+            "this process is a fork of one that has used anabranch_client, which gRPC does not support: "
+            'fork before the first put or call, or use the start method "spawn" of multiprocessing'
+        )
+
+
+def is_forked() -> bool:
+    return _grpc_process not in (None, os.getpid())
+
+
+class Client:
+    """Where to connect, and as whom. It holds no connection. An omitted argument comes from its variable.
+
+    `credentials` can be a function, which runs before each call and should cache its result. `tls` replaces `ca_file`,
+    for example to add a client certificate. Set `always_sign` behind a proxy that terminates TLS.
+    """
+
+    def __init__(
+        self,
+        endpoints: str | Sequence[str] | None = None,
+        *,
+        credentials: Credentials | Callable[[], Credentials] | None = None,
+        region: str | None = None,
+        ca_file: str | os.PathLike[str] | None = None,
+        tls: grpc.ChannelCredentials | None = None,
+        always_sign: bool = False,
+    ) -> None:
+        if endpoints is None:
+            endpoints = variable("ANABRANCH_ENDPOINT") or "http://127.0.0.1:4567"
+        listed = endpoints.split(",") if isinstance(endpoints, str) else endpoints
+        self.endpoints = [endpoint.strip() for endpoint in listed if endpoint.strip()]
+        self._targets = {endpoint: _target(endpoint) for endpoint in self.endpoints or [""]}
+
+        self._credentials = credentials or from_environment()
+        self._region = region or variable("AWS_REGION") or variable("AWS_DEFAULT_REGION") or "us-east-1"
+        self._always_sign = always_sign
+        self._tls = tls
+        if not tls and any(endpoint.startswith("https://") for endpoint in self.endpoints):
+            ca_file = ca_file or variable("ANABRANCH_CA_FILE") or variable("AWS_CA_BUNDLE")
+            self._tls = grpc.ssl_channel_credentials(_certificates(Path(ca_file)) if ca_file else None)
+
+    def channel(self) -> grpc.Channel:
+        """Opens a channel for the generated stubs, to the first endpoint that responds. Close it after use."""
+        causes = []
+        for endpoint in self.endpoints:
+            channel = self._open(endpoint)
+            try:
+                channel.unary_unary("/grpc.health.v1.Health/Check")(b"", timeout=5)
+            except grpc.RpcError as error:
+                channel.close()
+                causes.append(f"{endpoint}: {error.details()}")
+            else:
+                return channel
+        raise Error("UNAVAILABLE", f"no endpoint responds: {'; '.join(causes)}", "UNAVAILABLE")
+
+    def _open(self, endpoint: str) -> grpc.Channel:
+        claim_process()
+        target = self._targets[endpoint]
+        is_tls = endpoint.startswith("https://")
+
+        def metadata(method: str) -> dict[str, str]:
+            keys = self._credentials() if callable(self._credentials) else self._credentials
+            if not keys:
+                return {}
+            return basic(keys) if is_tls and not self._always_sign else signed(keys, self._region, target, method)
+
+        options = [*_OPTIONS, ("grpc.default_authority", target)]
+        channel = grpc.secure_channel(target, self._tls, options) if is_tls else grpc.insecure_channel(target, options)
+        return grpc.intercept_channel(channel, _Authenticator(metadata))
+
+
+class _Authenticator(
+    grpc.UnaryUnaryClientInterceptor, grpc.UnaryStreamClientInterceptor, grpc.StreamStreamClientInterceptor
+):
+    def __init__(self, metadata: Callable[[str], dict[str, str]]) -> None:
+        self._metadata = metadata
+
+    def intercept_unary_unary(self, continuation: Callable[..., Any], details: Any, request: Any) -> Any:
+        try:
+            added = self._metadata(details.method)
+        except Exception as error:
+            raise Error("UNAVAILABLE", f"the credentials function failed: {error!r}", "UNAVAILABLE") from error
+        return continuation(details._replace(metadata=[*(details.metadata or ()), *added.items()]), request)
+
+    intercept_unary_stream = intercept_stream_stream = intercept_unary_unary
+
+
+def _target(endpoint: str) -> str:
+    parts = re.fullmatch(r"(https?://)?([\w.-]+|\[[\w:.]+\])(?::(\d+))?/?", endpoint)
+    if not parts or int(parts[3] or 0) > 65535:
+        raise ValueError(f"the endpoint {endpoint!r} must be a URL such as https://node-1:4568")
+    return f"{parts[2]}:{parts[3] or (443 if parts[1] == 'https://' else 80)}"
+
+
+def _certificates(path: Path) -> bytes:
+    try:
+        text = path.read_bytes().decode("ascii", errors="ignore")
+        pem = "\n".join(line.strip() for line in text.splitlines()) + "\n"
+        # gRPC would report an invalid file only as a failed connection.
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=pem)
+    except OSError as error:
+        raise ValueError(f"the CA file {path} must be a readable file of PEM certificates in UTF-8: {error}") from None
+    return pem.encode()

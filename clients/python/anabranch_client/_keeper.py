@@ -1,0 +1,133 @@
+"""Checkpoints and renews a worker's leases, on a connection that carries no records.
+
+Only progress or a heartbeat causes a renewal. A worker whose handler hangs therefore loses its shards to the others.
+"""
+
+import contextlib
+import itertools
+import math
+import threading
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+from ._client import Client
+from ._clock import now, pause
+from ._errors import Error
+from ._lease import Lease
+from ._link import Link
+from .v1 import consumer_groups_pb2 as pb
+from .v1.consumer_groups_pb2_grpc import ConsumerGroupsStub
+
+_CONCURRENT_CHECKPOINTS = 16
+_CLOSE_SECONDS = 10
+
+
+class Keeper:
+    def __init__(self, client: Client, each_round: Callable[[], None]) -> None:
+        self.leases: dict[int, Lease] = {}
+        self.lease_time = 10.0
+        self.renewed_at = -math.inf
+        self.busy_seconds = 0.0
+        self.is_stopping = False
+        self.link = Link(client, "calling")
+        self._each_round = each_round
+        self._member: pb.Worker | None = None
+        self._is_renewal_due = False
+        self._is_closed = False
+        self._wake = threading.Event()
+        self.thread = threading.Thread(target=self._run, name="anabranch-leases", daemon=True)
+
+    def heartbeat(self, heartbeat: pb.ConsumeResponse.Heartbeat) -> None:
+        self._member = heartbeat.worker
+        self._is_renewal_due = True
+        lease_time = heartbeat.lease_time.ToTimedelta().total_seconds()
+        if lease_time != self.lease_time:
+            self.lease_time = lease_time
+            self._wake.set()
+
+    def enter(self, lease: Lease) -> bool:
+        """Lets the handler start with at least two thirds of the lease time left, or returns false."""
+        while not lease.has_ended and not self.is_stopping:
+            if lease.enter(min(self.lease_time / 3, 5)):
+                return True
+            try:
+                self.retry(lambda: self.checkpoint(lease))
+            except Error:
+                if not self.is_stopping:
+                    raise
+        return False
+
+    def call(self, method: str, request: object, stub: type = ConsumerGroupsStub) -> Any:
+        with self.link.attempt() as channel:
+            return getattr(stub(channel), method)(request, timeout=self._timeout())
+
+    def retry(self, attempt: Callable[[], Any], at_least_until: float = 0) -> Any:
+        """Continues until the worker stops. Leases outlast an outage, so giving up earlier would repeat records."""
+        for failures in itertools.count():
+            try:
+                return attempt()
+            except Error as error:
+                if not self.link.is_temporary(error) or (self.is_stopping and now() > at_least_until):
+                    raise
+            pause(failures)
+
+    def checkpoint(self, lease: Lease) -> None:
+        lease.checkpoint(self.link, self._timeout())
+        self.renewed_at = max(self.renewed_at, lease.confirmed_at)
+
+    def drop_leases(self) -> None:
+        """Stores all progress first."""
+        for lease in self.leases.values():
+            if lease.is_due():
+                self.checkpoint(lease)
+        self.leases = {}
+
+    def close(self) -> None:
+        self.is_stopping = self._is_closed = True
+        self._wake.set()
+        self.thread.join()
+        deadline = now() + _CLOSE_SECONDS
+        with contextlib.closing(self.link):
+            self.retry(self.drop_leases, deadline)
+            # If this fails, the leases expire.
+            with contextlib.suppress(Error):
+                if self._member:
+                    self.retry(lambda: self.call("Leave", pb.LeaveRequest(worker=self._member)), deadline)
+
+    def _timeout(self) -> float:
+        return min(max(self.lease_time / 3, 1), 5)
+
+    def _run(self) -> None:
+        with ThreadPoolExecutor(_CONCURRENT_CHECKPOINTS, "anabranch-checkpoint") as pool:
+            while not self._is_closed:
+                interval = min(self.lease_time / 6, 1)
+                # A lasting failure also reaches the handler's thread, through Consume or `enter`.
+                with contextlib.suppress(Error):
+                    self._round(pool, interval)
+                self._wake.wait(interval)
+                self._wake.clear()
+
+    def _round(self, pool: ThreadPoolExecutor, interval: float) -> None:
+        self._each_round()
+        leases = list(self.leases.values())
+        for lease in leases:
+            lease.check_overrun(self.lease_time)
+
+        if self._is_renewal_due:
+            sent_at = now()
+            with contextlib.suppress(Error):
+                self.call("Renew", pb.RenewRequest(worker=self._member))
+                self._is_renewal_due = False
+                self.renewed_at = sent_at
+
+        # The events of a busy worker wait behind records, so only a checkpoint reveals a revoked lease in time.
+        is_busy = self.busy_seconds > interval / 2
+        self.busy_seconds = 0
+        due = [lease for lease in leases if is_busy or lease.is_due()]
+        try:
+            results = pool.map(self.checkpoint, due)
+        except RuntimeError:
+            # A pool accepts no work once the main thread has ended.
+            results = map(self.checkpoint, due)
+        list(results)

@@ -1,0 +1,1 @@
+"""The generated message of an aggregated record."""

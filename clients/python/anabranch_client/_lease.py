@@ -1,0 +1,86 @@
+"""The state of one lease, which the handler's thread shares with those that checkpoint."""
+
+import math
+import threading
+
+from ._clock import now
+from ._errors import Error, log
+from ._link import Link
+from .v1 import consumer_groups_pb2 as pb
+from .v1.consumer_groups_pb2_grpc import ConsumerGroupsStub
+
+Position = tuple[str, int | None]
+
+
+class Lease:
+    def __init__(self, granted: pb.ConsumeResponse.Granted) -> None:
+        self.id = granted.lease
+        self.start = granted.checkpoint
+        self.hash_keys: range | None = None
+        # The grant confirms nothing, because it may have waited in a buffer.
+        self.confirmed_at = -math.inf
+        self.release = pb.RELEASE_UNSPECIFIED
+        self.has_ended = False
+        self._processed: Position | None = None
+        self._saved: Position | None = None
+        self._is_in_handler = False
+        self._is_overrun = False
+        self._state = threading.Lock()
+        # The server rejects a checkpoint that a later one has overtaken.
+        self._saving = threading.Lock()
+
+    def is_due(self) -> bool:
+        return not self.has_ended and (self._processed != self._saved or bool(self.release and not self._is_in_handler))
+
+    def enter(self, age_max: float) -> bool:
+        """Returns whether the handler may start. The lease is then not released before `exit`."""
+        with self._state:
+            self._is_in_handler = not self.has_ended and not self.release and now() - self.confirmed_at < age_max
+            return self._is_in_handler
+
+    def exit(self, processed: Position) -> None:
+        with self._state:
+            self._processed = processed
+            self._is_in_handler = self._is_overrun = False
+
+    def check_overrun(self, lease_time: float) -> bool:
+        if self._is_in_handler and not self._is_overrun and now() - self.confirmed_at > lease_time:
+            self._is_overrun = True
+            remedy = "its records may be processed again; set lease_time above the slowest call"
+            log.warning("the handler has outlasted its lease of %g s on %s: %s", lease_time, self.id.shard_id, remedy)
+        return self._is_overrun
+
+    def checkpoint(self, link: Link, timeout: float) -> None:
+        """Stores the progress, and confirms or releases the lease."""
+        with self._saving:
+            if self.has_ended:
+                return
+            with self._state:
+                processed = self._processed
+                request = pb.CheckpointRequest(lease=self.id, release=None if self._is_in_handler else self.release)
+            if processed:
+                position = pb.RecordPosition(sequence_number=processed[0], sub_sequence_number=processed[1])
+                request.position.CopyFrom(position)
+
+            sent_at = now()
+            try:
+                with link.attempt() as channel:
+                    response = ConsumerGroupsStub(channel).Checkpoint(request, timeout=timeout)
+            except Error as error:
+                if error.status != "ABORTED":
+                    raise
+                self.lose()
+                return
+
+            with self._state:
+                self._saved = processed
+                self.has_ended |= bool(request.release)
+                if response.revoked:
+                    self.release = self.release or pb.RELEASE_HAND_OVER
+                else:
+                    self.confirmed_at = sent_at
+
+    def lose(self) -> None:
+        if self.is_due() and not self.release:
+            log.warning("lost the lease on %s: its records since the last checkpoint will repeat", self.id.shard_id)
+        self.has_ended = True

@@ -1,0 +1,66 @@
+"""One connection, which moves to the next endpoint after a temporary failure."""
+
+import contextlib
+import threading
+from collections import deque
+from collections.abc import Iterator
+
+import grpc
+
+from ._client import Client
+from ._errors import Error, call_error, log
+
+# A proxy ends a call with UNKNOWN or CANCELLED.
+_TEMPORARY = {"UNAVAILABLE", "INTERNAL", "DEADLINE_EXCEEDED", "RESOURCE_EXHAUSTED", "UNKNOWN", "CANCELLED"}
+
+
+def stream_ref(stream: str) -> dict[str, str]:
+    return {"arn" if stream.startswith("arn:") else "name": stream}
+
+
+class Link:
+    def __init__(self, client: Client, activity: str) -> None:
+        self._client = client
+        self._activity = activity
+        self._endpoints = deque(client.endpoints)
+        self._channel: grpc.Channel | None = None
+        self._lock = threading.Lock()
+
+    def is_temporary(self, error: Error) -> bool:
+        is_renewable = error.code == "ExpiredTokenException" and callable(self._client._credentials)
+        return error.status in _TEMPORARY or is_renewable
+
+    @contextlib.contextmanager
+    def attempt(self) -> Iterator[grpc.Channel]:
+        """Lends the channel, and turns the failure of a call into an `Error`."""
+        with self._lock:
+            channel = self._channel = self._channel or self._client._open(self._endpoints[0])
+        try:
+            yield channel
+        except (grpc.RpcError, Error) as failure:
+            error = failure if isinstance(failure, Error) else call_error(failure)
+            with self._lock:
+                if self.is_temporary(error) and channel is self._channel:
+                    self.report_retry(error)
+                    self._endpoints.rotate(-1)
+                    self.close()
+            raise error from None
+        except ValueError:
+            if channel is self._channel:
+                raise
+            raise Error("CANCELLED", "another thread has closed the channel", "CANCELLED") from None
+
+    def prefer(self, other: "Link") -> None:
+        """Selects the endpoint of `other`, unless this link has a connection."""
+        with self._lock:
+            if not self._channel:
+                self._endpoints = other._endpoints.copy()
+
+    def report_retry(self, error: Error) -> None:
+        log.warning("%s again: %s: %s", self._activity, self._endpoints[0], error)
+
+    def close(self) -> None:
+        """Cancels the open calls, whose failures are then not reported."""
+        if channel := self._channel:
+            self._channel = None
+            channel.close()

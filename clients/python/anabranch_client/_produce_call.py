@@ -1,0 +1,144 @@
+"""One Produce call. After a failed record it only collects results, and the next call resends the rest in order."""
+
+import math
+from collections import deque
+from collections.abc import Iterator
+
+from ._clock import now
+from ._errors import Error
+from ._link import Link
+from ._outbox import RESEND_SECONDS_MAX, Outbox, Pending, Stored
+from .v1 import records_pb2 as pb
+from .v1.records_pb2_grpc import RecordsStub
+
+BATCH_RECORDS = 1000
+_BATCH_BYTES = 1 << 20
+_FIRST_CREDITS = pb.ProduceCredits(records=10_000, bytes=4 << 20)
+# A short call can have a deadline, reaches added nodes, and ends before a proxy finds it idle.
+_SENDING_SECONDS = 20
+_DEADLINE_SECONDS = 80
+_THROTTLED = {"ProvisionedThroughputExceededException", "KMSThrottlingException"}
+_RETRIED = _THROTTLED | {"InternalFailure", "ServiceUnavailable"}
+
+
+class ProduceCall:
+    def __init__(self, outbox: Outbox, opening: pb.ProduceOpen, linger: float) -> None:
+        self._outbox = outbox
+        self._opening = opening
+        self._linger = linger
+        self._sends_until = now() + _SENDING_SECONDS
+        self._in_flight: dict[int, Pending] = {}
+        self._retried: dict[int, Error] = {}
+        self._invalid_keys: dict[int, Error] = {}
+        self._record_credits = _FIRST_CREDITS.records
+        self._byte_credits = _FIRST_CREDITS.bytes
+        self._has_stored = False
+
+    def run(self, link: Link) -> bool:
+        """Returns whether a temporary failure occurred, and raises a permanent one."""
+        with self._outbox.changed:
+            self._outbox.unsent = deque(self._outbox.pending.values())
+        try:
+            with link.attempt() as channel:
+                responses = RecordsStub(channel).Produce(self._requests(), timeout=_DEADLINE_SECONDS)
+                for index, response in enumerate(responses):
+                    self._outbox.settle(self._receive(response, is_first=index == 0))
+                if self._in_flight:
+                    raise Error("UNAVAILABLE", "the call ended without all results", "UNAVAILABLE")
+        except Error as error:
+            if not link.is_temporary(error):
+                raise
+            with self._outbox.changed:
+                self._retried = dict.fromkeys(self._outbox.pending, error) | self._retried
+            return True
+        finally:
+            self._end()
+        if self._retried:
+            link.report_retry(next(iter(self._retried.values())))
+        return bool(self._retried)
+
+    def _requests(self) -> Iterator[pb.ProduceRequest]:
+        yield pb.ProduceRequest(open=self._opening)
+        while True:
+            with self._outbox.changed:
+                request = self._next_batch()
+            if not request:
+                return
+            yield request
+
+    def _next_batch(self) -> pb.ProduceRequest | None:
+        outbox = self._outbox
+        while now() < self._sends_until and not outbox.fatal and (outbox.unsent or not outbox.is_closed):
+            wakes_at = self._sends_until
+            if outbox.unsent and self._may_send(first := outbox.unsent[0]):
+                wakes_at = min(wakes_at, first.put_at + self._linger)
+                if wakes_at <= now() or first.number < outbox.urgent_below or len(outbox.unsent) >= BATCH_RECORDS:
+                    return self._take_batch()
+            outbox.changed.wait(wakes_at - now())
+        return None
+
+    def _may_send(self, record: Pending) -> bool:
+        return self._record_credits > 0 and min(record.size, _FIRST_CREDITS.bytes) <= self._byte_credits
+
+    def _take_batch(self) -> pb.ProduceRequest | None:
+        unsent = self._outbox.unsent
+        request = pb.ProduceRequest(batch={"batch": unsent[0].number, "settled_below": self._outbox.settled_below()})
+        records = request.batch.records
+        full_at = self._byte_credits - _BATCH_BYTES
+        sent_at = now()
+        while unsent and len(records) < BATCH_RECORDS and self._byte_credits > full_at and self._may_send(unsent[0]):
+            if sent_at - unsent[0].unknown_since > RESEND_SECONDS_MAX:
+                break
+            record = unsent.popleft()
+            record.sent_at = sent_at
+            records.add(number=record.number).entry.MergeFromString(record.entry)
+            self._in_flight[record.number] = record
+            self._record_credits -= 1
+            self._byte_credits -= record.size
+        return request if records else None
+
+    def _receive(self, response: pb.ProduceResponse, is_first: bool) -> list[tuple[Pending, Stored | Error]]:
+        results: list[tuple[Pending, Stored | Error]] = []
+        with self._outbox.changed:
+            if is_first:
+                self._opening.stream_uid = response.stream_uid or self._opening.stream_uid
+            else:
+                self._record_credits += response.credits.records
+                self._byte_credits += response.credits.bytes
+
+            for stored in response.stored:
+                results.append((self._in_flight.pop(stored.number), Stored(stored.shard_id, stored.sequence_number)))
+            self._has_stored |= bool(results)
+
+            for failed in response.failed:
+                self._sends_until = 0
+                record = self._in_flight.pop(failed.number)
+                # Each record behind an invalid key would otherwise need a call of its own to fail.
+                error = self._invalid_keys.get(failed.blocked_by) or Error(failed.error.code, failed.error.message)
+                if failed.error.field.endswith("partition_key"):
+                    self._invalid_keys[record.number] = error
+                if error.code == "InternalFailure":
+                    record.unknown_since = min(record.unknown_since, record.sent_at)
+                if error.code in _RETRIED:
+                    self._retried[record.number] = error
+                elif error.code != "BlockedByEarlierFailure":
+                    results.append((record, error))
+                elif failed.blocked_by in self._retried:
+                    self._retried[record.number] = self._retried[failed.blocked_by]
+        return results
+
+    def _end(self) -> None:
+        with self._outbox.changed:
+            self._sends_until = 0
+            self._outbox.changed.notify_all()
+            for record in self._in_flight.values():
+                record.unknown_since = min(record.unknown_since, record.sent_at)
+
+            for number, record in self._outbox.pending.items():
+                cause = self._retried.get(number)
+                record.cause = cause or record.cause
+                # Progress excuses a wait for a turn. It must not keep the records of an unavailable shard retrying.
+                if self._has_stored and (not cause or cause.status or cause.code in _THROTTLED):
+                    record.failing_since = math.inf
+                elif cause:
+                    record.failing_since = min(record.failing_since, now())

@@ -1,0 +1,114 @@
+"""The Python worker's interface and reports. tests/aws/contract has its behaviour under faults."""
+
+import threading
+from concurrent.futures import ThreadPoolExecutor, as_completed
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from clients import CALL_SECONDS_MAX
+from cluster import wait_until
+from grpc_stubs import consumer_groups, pb
+from python_library import aggregate, library
+
+
+@pytest.fixture
+def worker(node, stream):
+    """Creates workers, which stop if the test hangs."""
+    workers = []
+
+    def create(group="group", **options):
+        workers.append(library.Worker(stream, group, client=library.Client(node.api), **options))
+        return workers[-1]
+
+    watchdog = threading.Timer(CALL_SECONDS_MAX, lambda: [each.stop() for each in workers])
+    watchdog.start()
+    yield create
+    watchdog.cancel()
+
+
+def _put(client, stream, *datas, **fields):
+    client.put_records(StreamName=stream, Records=[{"PartitionKey": "key", "Data": data, **fields} for data in datas])
+
+
+def _batches(worker, meanwhile=lambda _batches: None):
+    """Runs until the record `end`."""
+    batches = []
+
+    def handle(records):
+        batches.append([record.data for record in records])
+        meanwhile(batches)
+        if records[-1].data == b"end":
+            worker.stop()
+
+    worker.run_batches(handle)
+    return batches
+
+
+def _members(node, stream):
+    request = pb.DescribeConsumerGroupRequest(group={"stream": {"name": stream}, "name": "group"})
+    return consumer_groups(node.api).DescribeConsumerGroup(request, timeout=CALL_SECONDS_MAX).workers
+
+
+def the_next_worker_continues_at_the_failed_batch_inside_an_aggregate(node, client, stream, worker, caplog):
+    packed = aggregate([("key", None, data) for data in (b"0", b"1", b"2", b"3", b"4")])
+    _put(client, stream, packed, b"end")
+
+    def fail(batches):
+        if len(batches) == 2:
+            # The worker must not take this for a failure of its own call.
+            raise library.Error("UNAVAILABLE", "from the handler", "UNAVAILABLE")
+
+    with pytest.raises(library.Error, match="from the handler"):
+        _batches(worker(max_records=2), fail)
+    assert not _members(node, stream)
+    assert _batches(worker(max_records=3)) == [[b"2", b"3", b"4"], [b"end"]]
+    assert _batches(worker("whole", unpack_aggregates=False)) == [[packed, b"end"]]
+    assert not caplog.records
+
+
+def a_child_shard_drops_the_parts_outside_its_hash_keys(client, stream, shard, worker):
+    client.split_shard(StreamName=stream, ShardToSplit=shard, NewStartingHashKey="100")
+    client.get_waiter("stream_exists").wait(StreamName=stream, WaiterConfig={"Delay": 0.05, "MaxAttempts": 1000})
+    _put(client, stream, aggregate([("key", 99, b"misrouted"), ("key", 100, b"end")]), ExplicitHashKey="100")
+    assert _batches(worker()) == [[b"end"]]
+
+
+def a_batch_that_outlasts_its_lease_is_reported_and_returns_in_smaller_ones(node, client, stream, worker, caplog):
+    _put(client, stream, b"0", b"1", b"end")
+
+    def hang_once(batches):
+        if len(batches) == 1:
+            wait_until(lambda: "outlasted its lease" in caplog.text and not _members(node, stream), "the expiry")
+
+    assert _batches(worker(lease_time=1, max_records=2), hang_once)[:2] == [[b"0", b"1"], [b"0"]]
+    assert "same name" not in caplog.text
+
+
+def one_of_two_workers_with_one_name_ends_with_the_cause(worker):
+    twins = [worker(name="twin"), worker(name="twin")]
+    with ThreadPoolExecutor() as pool:
+        first = next(as_completed([pool.submit(twin.run, print) for twin in twins]))
+        for twin in twins:
+            twin.stop()
+    assert "DuplicateWorkerName: another worker has joined with the same name 'twin'" in str(first.exception())
+
+
+@pytest.mark.filterwarnings("ignore:coroutine")
+def an_async_handler_is_rejected_and_its_record_is_not_checkpointed(client, stream, worker):
+    async def handle(_record):
+        pass
+
+    _put(client, stream, b"end")
+    with pytest.raises(TypeError, match="async"):
+        worker().run(handle)
+    assert _batches(worker()) == [[b"end"]]
+
+
+def a_new_group_can_start_at_a_time(client, stream, worker):
+    _put(client, stream, b"early")
+    start = datetime.now(UTC) + timedelta(milliseconds=2)
+    wait_until(lambda: datetime.now(UTC) > start, "the start time")
+    _put(client, stream, b"end")
+    assert _batches(worker(start=start)) == [[b"end"]]
+    with pytest.raises(ValueError, match="time zone"):
+        worker(start=start.replace(tzinfo=None))
