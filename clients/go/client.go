@@ -25,12 +25,15 @@ import (
 type Client struct {
 	Endpoints []string // Default: ANABRANCH_ENDPOINT, or http://127.0.0.1:4567.
 	// Credentials runs before each call, and should cache its result. Default: AWS_ACCESS_KEY_ID and so on.
-	Credentials func(context.Context) (Credentials, error)
-	Region      string       // Default: AWS_REGION, AWS_DEFAULT_REGION, or us-east-1.
-	CAFile      string       // Default: ANABRANCH_CA_FILE, AWS_CA_BUNDLE, or the system's authorities.
-	TLS         *tls.Config  // Replaces CAFile, for example to add a client certificate.
-	AlwaysSign  bool         // Needed behind a proxy that terminates TLS.
-	Logger      *slog.Logger // Default: slog.Default().
+	Credentials   func(context.Context) (Credentials, error)
+	Region        string       // Default: AWS_REGION, AWS_DEFAULT_REGION, or us-east-1.
+	CAFile        string       // Default: ANABRANCH_CA_FILE, AWS_CA_BUNDLE, or the system's authorities.
+	TLS           *tls.Config  // Replaces CAFile, for example to add a client certificate.
+	TLSServerName string       // The name to verify. Default: ANABRANCH_TLS_SERVER_NAME, or the endpoint's host.
+	AlwaysSign    bool         // Needed behind a proxy that terminates TLS.
+	Logger        *slog.Logger // Default: slog.Default().
+
+	firstTrust *tls.Config
 }
 
 var endpointPattern = regexp.MustCompile(`^(https?://)?([\w.-]+|\[[\w:.]+\])(:\d{1,5})?/?$`)
@@ -63,6 +66,7 @@ func (c *Client) resolve() (err error) {
 	c.Logger = cmp.Or(c.Logger, slog.Default())
 	c.Region = cmp.Or(c.Region, variable("AWS_REGION"), variable("AWS_DEFAULT_REGION"), "us-east-1")
 	c.CAFile = cmp.Or(c.CAFile, variable("ANABRANCH_CA_FILE"), variable("AWS_CA_BUNDLE"))
+	c.TLSServerName = cmp.Or(c.TLSServerName, variable("ANABRANCH_TLS_SERVER_NAME"))
 	listed := cmp.Or(strings.Join(c.Endpoints, ","), variable("ANABRANCH_ENDPOINT"), "http://127.0.0.1:4567")
 	c.Endpoints = regexp.MustCompile(`\s*,[\s,]*`).Split(strings.Trim(listed, padding+","), -1)
 	for _, endpoint := range c.Endpoints {
@@ -71,7 +75,7 @@ func (c *Client) resolve() (err error) {
 		}
 	}
 	if c.TLS == nil && c.CAFile != "" && strings.Contains(listed, "https://") {
-		if c.TLS, err = trust(c.CAFile); err != nil {
+		if c.firstTrust, err = trust(c.CAFile); err != nil {
 			return fmt.Errorf("the CA file %s must be a readable file of PEM certificates in UTF-8: %w", c.CAFile, err)
 		}
 	}
@@ -92,13 +96,19 @@ func trust(path string) (*tls.Config, error) {
 
 func (c *Client) open(endpoint string) (*grpc.ClientConn, error) {
 	parts := endpointPattern.FindStringSubmatch(endpoint)
-	auth := authenticator{client: c, host: parts[2] + cmp.Or(parts[3], ":80"), signs: true}
+	target := parts[2] + cmp.Or(parts[3], ":80")
+	auth := authenticator{client: c, host: target, signs: true}
 	transport := insecure.NewCredentials()
 	if parts[1] == "https://" {
-		auth = authenticator{client: c, host: parts[2] + cmp.Or(parts[3], ":443"), signs: c.AlwaysSign}
-		transport = credentials.NewTLS(c.TLS)
+		// The file may have new authorities. While it is being replaced, the first ones apply.
+		current, _ := trust(c.CAFile)
+		config := cmp.Or(c.TLS, current, c.firstTrust, &tls.Config{})
+		target = parts[2] + cmp.Or(parts[3], ":443")
+		auth = authenticator{client: c, host: cmp.Or(config.ServerName, c.TLSServerName, target), signs: c.AlwaysSign}
+		transport = credentials.NewTLS(config)
 	}
-	return grpc.NewClient("dns:///"+auth.host,
+	return grpc.NewClient("dns:///"+target,
+		grpc.WithAuthority(auth.host),
 		grpc.WithTransportCredentials(transport),
 		grpc.WithPerRPCCredentials(auth),
 		// Without keepalive, a call to a frozen node never ends.

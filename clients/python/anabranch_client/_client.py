@@ -1,5 +1,6 @@
 """The settings of a cluster, and channels that use them."""
 
+import contextlib
 import os
 import re
 import ssl
@@ -56,6 +57,7 @@ class Client:
         region: str | None = None,
         ca_file: str | os.PathLike[str] | None = None,
         tls: grpc.ChannelCredentials | None = None,
+        tls_server_name: str | None = None,
         always_sign: bool = False,
     ) -> None:
         if endpoints is None:
@@ -67,10 +69,12 @@ class Client:
         self._credentials = credentials or from_environment()
         self._region = region or variable("AWS_REGION") or variable("AWS_DEFAULT_REGION") or "us-east-1"
         self._always_sign = always_sign
+        self._server_name = tls_server_name or variable("ANABRANCH_TLS_SERVER_NAME")
         self._tls = tls
-        if not tls and any(endpoint.startswith("https://") for endpoint in self.endpoints):
-            ca_file = ca_file or variable("ANABRANCH_CA_FILE") or variable("AWS_CA_BUNDLE")
-            self._tls = grpc.ssl_channel_credentials(_certificates(Path(ca_file)) if ca_file else None)
+        self._ca_file = None if tls else ca_file or variable("ANABRANCH_CA_FILE") or variable("AWS_CA_BUNDLE")
+        self._roots: bytes | None = None
+        if any(endpoint.startswith("https://") for endpoint in self.endpoints):
+            self._read_ca_file()
 
     def channel(self) -> grpc.Channel:
         """Opens a channel for the generated stubs, to the first endpoint that responds. Close it after use."""
@@ -86,6 +90,9 @@ class Client:
                 return channel
         raise Error("UNAVAILABLE", f"no endpoint responds: {'; '.join(causes)}", "UNAVAILABLE")
 
+    def _read_ca_file(self) -> None:
+        self._roots = _certificates(Path(self._ca_file)) if self._ca_file else None
+
     def _open(self, endpoint: str) -> grpc.Channel:
         claim_process()
         target = self._targets[endpoint]
@@ -98,7 +105,14 @@ class Client:
             return basic(keys) if is_tls and not self._always_sign else signed(keys, self._region, target, method)
 
         options = [*_OPTIONS, ("grpc.default_authority", target)]
-        channel = grpc.secure_channel(target, self._tls, options) if is_tls else grpc.insecure_channel(target, options)
+        if is_tls:
+            # The file may have new authorities. While it is being replaced, the earlier ones stay.
+            with contextlib.suppress(ValueError):
+                self._read_ca_file()
+            options += [("grpc.ssl_target_name_override", self._server_name)] if self._server_name else []
+            channel = grpc.secure_channel(target, self._tls or grpc.ssl_channel_credentials(self._roots), options)
+        else:
+            channel = grpc.insecure_channel(target, options)
         return grpc.intercept_channel(channel, _Authenticator(metadata))
 
 

@@ -54,6 +54,27 @@ def keys_and_a_ca_file_work_with_a_byte_order_mark_crlf_and_spaces(example, serv
     assert _put(example, f"https://{free_address()}, {server.tls}/,", variables) == "records stored: 1\n"
 
 
+@pytest.mark.slow
+def the_server_name_is_verified_and_a_replaced_ca_file_is_read_again(example, server, node, tmp_path):
+    trusted = shutil.copy(node.data_dir / "tls/self-signed.crt", tmp_path / "ca.pem")
+
+    def start(name):
+        variables = os.environ | ADMIN | {"ANABRANCH_CA_FILE": trusted, "ANABRANCH_TLS_SERVER_NAME": name}
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+        producer = subprocess.Popen([*example("producer"), server.tls, STREAM], env=variables, text=True, **pipes)
+        with producer.stdin:
+            producer.stdin.write("key data")
+        return producer
+
+    with start("localhost") as producer:
+        assert any("sending again" in line for line in producer.stdout)
+        shutil.copy(server.data_dir / "tls/self-signed.crt", trusted)
+        assert "records stored: 1\n" in list(producer.stdout)
+    with start("other.invalid") as producer:
+        assert any("sending again" in line for line in producer.stdout)
+        producer.kill()
+
+
 def calls_without_tls_are_signed(example, server):
     session = dict(zip([*ADMIN, "AWS_SESSION_TOKEN"], iam_roles.assume(server.api, "app"), strict=True))
     assert _put(example, server.api, session) == "records stored: 1\n"
