@@ -55,7 +55,7 @@ fn can_wait(replica: &LocalReplica, log_full_for: Duration) -> bool {
     // The rest of the log is for the entries that free space. But a restart forgets the time that no tick has logged.
     let is_recent = elapsed < pause_on_full_disk(log_full_for);
     let horizon = |of: &Stream| state.time_for(of.retention, elapsed, Some(of)).minus(of.retention);
-    oldest.is_none_or(|oldest| is_recent && state.streams().all(|stream| horizon(stream) <= oldest))
+    is_recent && oldest.is_none_or(|oldest| state.streams().all(|stream| horizon(stream) <= oldest))
 }
 
 fn pause_on_full_disk(log_full_for: Duration) -> Duration {

@@ -15,19 +15,20 @@ const MINUTE: Duration = Duration::from_secs(60);
 
 /// The leader, and two nodes with right clocks.
 async fn start(dir: &Path) -> World {
-    start_at(dir, START).await.with_shards().await
+    start_at(dir, MemoryStore::new(), START).await.with_shards().await
 }
 
-/// Replays the log in `dir` into an empty store.
-async fn start_at(dir: &Path, now: Timestamp) -> World {
+async fn start_at(dir: &Path, store: MemoryStore, now: Timestamp) -> World {
     let view = ClusterView { map: Catalog::default().shard_map(), keys: None, feature_level: RUNNING_TIME_LEVEL };
     let clock = Arc::new(SimulatedClock::starting_at(now));
     let env = Env { clock: Arc::clone(&clock) as _, ..Env::simulated(now, 1) };
     let others = [2, 3].map(|seed| Env::simulated(now, seed));
-    let store = Arc::new(MemoryStore::new());
+    let memory = Arc::new(store);
+    let store = Arc::clone(&memory);
     let mut world =
         World::start_with_view(Some(ViewWatch::new(view)), &others, env, dir, store, None, log_options()).await;
     world.clock = clock;
+    world.memory = Some(memory);
     world
 }
 
@@ -98,8 +99,8 @@ async fn crashes_on_a_full_disk_do_not_stop_expiry() {
         assert_eq!(world.texts(FIRST).await, ["record"]);
         world.writable.reject("the disk is full".to_owned());
         world.pass(RETENTION / 3 + MINUTE * 5).await;
-        let (_, now) = world.crash().await;
-        world = start_at(dir.path(), now).await;
+        let (flushed, now) = world.crash().await;
+        world = start_at(dir.path(), flushed, now).await;
         world.settle().await;
     }
     assert_eq!(world.texts(FIRST).await, [""; 0]);

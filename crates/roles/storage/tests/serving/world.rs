@@ -45,7 +45,7 @@ pub struct World {
     pub others_down: Arc<AtomicBool>,
     pub store: Arc<dyn Store>,
     /// The same as `store`, if that is in memory.
-    memory: Option<Arc<MemoryStore>>,
+    pub memory: Option<Arc<MemoryStore>>,
     pub log: Walog,
     /// Whether the log's disk is stalled.
     pub hangs: Arc<AtomicBool>,
