@@ -11,8 +11,8 @@ use std::fs::File;
 use std::io::BufReader;
 use std::path::PathBuf;
 
-const ENDPOINT: &str = "anabranch_endpoint";
-const KEYS: [&str; 4] = [ENDPOINT, "endpoint_url", "region", "ca_bundle"];
+const ENDPOINT_KEY: &str = "anabranch_endpoint";
+const KEYS: [&str; 4] = [ENDPOINT_KEY, "endpoint_url", "region", "ca_bundle"];
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Site {
@@ -41,7 +41,7 @@ impl Site {
             let warn = |cause: &String| note(&format!("WARNING: ignoring {}: {cause}", path.display()));
             let Ok(parsed) = parsed.inspect_err(warn) else { continue };
 
-            if let Some((_, problem)) = parsed.problems.into_iter().find(|(key, _)| *key == Some(ENDPOINT)) {
+            if let Some((_, problem)) = parsed.problems.into_iter().find(|(key, _)| *key == Some(ENDPOINT_KEY)) {
                 return Err(InvalidProfile { name: name.to_owned(), path, problem });
             }
             if is_config && parsed.sections.iter().any(|header| header == name && !is_wanted(header)) {
@@ -78,7 +78,7 @@ impl Site {
         if let Some(url) = self.endpoint_url.as_ref().filter(|url| !overlap(url, &used)) {
             note(&format!(
                 "WARNING: this command uses {used} and ignores endpoint_url = {url} of the profile {}; to use that \
-                 cluster, add {ENDPOINT} to the profile, or pass --endpoint",
+                 cluster, add {ENDPOINT_KEY} to the profile, or pass --endpoint",
                 self.profile
             ));
         }

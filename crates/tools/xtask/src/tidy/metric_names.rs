@@ -13,8 +13,9 @@ const START: &str = "anabranch_";
 /// Metrics that appear only in the code or only on the page.
 pub fn findings(files: &[SourceFile]) -> Vec<String> {
     let code = production(files).into_iter().filter(|file| !file.path.starts_with("crates/tools/xtask"));
-    // Log targets have the same prefix.
-    let lines = code.flat_map(|file| file.lines).filter(|line| !line.contains("_TARGET: &str"));
+    // Log targets and the keys of profiles have the same prefix.
+    let is_other_name = |line: &str| line.contains("_TARGET: &str") || line.contains("_KEY: &str");
+    let lines = code.flat_map(|file| file.lines).filter(|line| !is_other_name(line));
     let used: BTreeSet<&str> = lines.flat_map(|line| names(line, '"')).collect();
     let page = files.iter().find(|file| file.path == Path::new(PAGE));
     let documented: BTreeSet<&str> =
