@@ -27,7 +27,11 @@ def put_lines(producer: Producer, results: Results) -> None:
         results.put(error)
 
 
-def main(producer: Producer) -> None:
+def main(addresses: str, stream: str) -> None:
+    # Without TLS, this example sends no credentials.
+    client = Client(addresses, credentials=None if "https://" in addresses else lambda: None)
+    producer = Producer(stream, client=client)
+
     results: Results = Queue(5_000)
     threading.Thread(target=put_lines, args=(producer, results), daemon=True).start()
     count = 0
@@ -45,6 +49,6 @@ if __name__ == "__main__":
     if len(sys.argv) != 3:
         sys.exit("usage: producer.py ADDRESS,... STREAM")
     try:
-        main(Producer(sys.argv[2], client=Client(sys.argv[1])))
+        main(*sys.argv[1:])
     except (Error, ValueError) as error:
         sys.exit(str(error))

@@ -53,7 +53,7 @@ class Client:
         self,
         endpoints: str | Sequence[str] | None = None,
         *,
-        credentials: Credentials | Callable[[], Credentials] | None = None,
+        credentials: Credentials | Callable[[], Credentials | None] | None = None,
         region: str | None = None,
         ca_file: str | os.PathLike[str] | None = None,
         tls: grpc.ChannelCredentials | None = None,

@@ -7,10 +7,10 @@ import (
 	"log"
 	"os"
 	"os/signal"
-	"strings"
 	"syscall"
 
 	"anabranch"
+	"grpcdemo/connection"
 )
 
 func main() {
@@ -22,7 +22,7 @@ func main() {
 	// A second signal ends a worker whose output is blocked.
 	context.AfterFunc(ctx, stop)
 
-	client := anabranch.Client{Endpoints: strings.Split(os.Args[1], ",")}
+	client := connection.Client(os.Args[1])
 	worker := anabranch.Worker{Client: client, Stream: os.Args[2], Group: os.Args[3], Name: os.Args[4], KeepAggregates: true}
 	err := worker.Run(ctx, func(_ context.Context, record anabranch.Record) error {
 		_, err := fmt.Printf("%s %s\n", record.PartitionKey, record.Data)

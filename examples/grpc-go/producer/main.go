@@ -10,11 +10,11 @@ import (
 	"fmt"
 	"log"
 	"os"
-	"strings"
 
 	"google.golang.org/grpc/codes"
 
 	"anabranch"
+	"grpcdemo/connection"
 )
 
 const lineBytesMax = 11 << 20
@@ -24,7 +24,7 @@ func main() {
 	if len(os.Args) != 3 {
 		log.Fatal("usage: producer ADDRESS,... STREAM")
 	}
-	client := anabranch.Client{Endpoints: strings.Split(os.Args[1], ",")}
+	client := connection.Client(os.Args[1])
 	producer, err := anabranch.NewProducer(os.Args[2], anabranch.ProducerOptions{Client: client})
 	if err != nil {
 		log.Fatal(err)

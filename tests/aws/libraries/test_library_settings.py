@@ -77,13 +77,15 @@ def the_server_name_is_verified_and_a_replaced_ca_file_is_read_again(example, se
 
 def calls_without_tls_are_signed(example, server):
     session = dict(zip([*ADMIN, "AWS_SESSION_TOKEN"], iam_roles.assume(server.api, "app"), strict=True))
-    assert _put(example, server.api, session) == "records stored: 1\n"
-    assert _put(example, server.api, ADMIN | {"AWS_SECRET_ACCESS_KEY": "wrong"}).startswith("InvalidSignatureException")
+    # The examples use their credentials if any endpoint has TLS.
+    endpoints = f"{server.api},https://{free_address()}"
+    assert _put(example, endpoints, session) == "records stored: 1\n"
+    assert _put(example, endpoints, ADMIN | {"AWS_SECRET_ACCESS_KEY": "wrong"}).startswith("InvalidSignatureException")
 
 
 def a_wrong_setting_is_named_with_its_remedy(example, server):
     assert "must be a URL such as" in _put(example, server.api.replace("http", "grpc"), ADMIN)
-    assert "AWS_SECRET_ACCESS_KEY" in _put(example, server.api, {"AWS_ACCESS_KEY_ID": "admin"})
+    assert "AWS_SECRET_ACCESS_KEY" in _put(example, server.tls, {"AWS_ACCESS_KEY_ID": "admin"})
     for file in (server.users, "missing.pem"):
         assert f"CA file {file} must be" in _put(example, server.tls, ADMIN | {"AWS_CA_BUNDLE": file})
 
