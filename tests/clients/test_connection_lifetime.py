@@ -169,7 +169,7 @@ def the_rust_client_moves_its_produce_and_follow_calls(members, balancer, tmp_pa
 
 
 def the_released_rust_client_starts_and_keeps_calls_on_an_old_connection(members, balancer, tmp_path):
-    release = programs.setting("ANABRANCH_TEST_RELEASE_BIN", "the binary of the last release")
+    release = programs.last_release()
     with (
         _put_and_tail(release, balancer.endpoint, tmp_path) as put,
         contextlib.closing(clients.kinesis(balancer.endpoint)) as kinesis,
