@@ -122,6 +122,17 @@ def a_reader_is_credited_with_only_the_shutdowns_that_follow_its_next_record(sta
     assert site.commands.json("consumer", "describe", "orders", "early")["gaps"]
 
 
+def a_restart_does_not_hide_the_gap_of_a_shard_whose_records_have_all_expired(start):
+    site = start()
+    site.create("orders", "24h")
+    site.run("put", "orders", stdin=b"unread")
+    site.run("consume", "orders", "--group=billing", "--from=start", "--count=1")
+    site.run_for(26 * HOUR)
+    site.stop_for(0)
+    assert site.read("orders") == []
+    assert len(site.commands.json("consumer", "describe", "orders", "billing")["gaps"]) == 1
+
+
 def a_confirmation_names_what_it_deletes_and_spares_protected_streams(start):
     site = start()
     for stream, retention in [("plain", "24h"), ("guarded", "24h"), ("long", "30d")]:

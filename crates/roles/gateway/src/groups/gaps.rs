@@ -61,7 +61,9 @@ async fn gap(gateway: &Gateway, context: &RequestContext, map: &StreamMap, unrea
     };
 
     let unread = probe(gateway, context, map, shard, processed.next()).await?;
-    if unread.newest.is_none_or(|newest| newest <= processed) || unread.visible_from <= start {
+    // A restart forgets the newest record once all have expired. A checkpoint proves that the shard had some.
+    let is_caught_up = unread.newest.map_or(processed == Counter::ZERO, |newest| newest <= processed);
+    if is_caught_up || unread.visible_from <= start {
         return None;
     }
 
