@@ -49,6 +49,8 @@ func (m *membership) deliver(ctx context.Context, l *lease, end *pb.RecordPositi
 		m.batchSize = max(int(time.Duration(size)*m.leaseTime/3/took), 1)
 	} else if size == m.batchSize && took < m.leaseTime/6 {
 		m.batchSize *= 2
+	} else if size == m.batchSize && took < m.leaseTime/2 {
+		m.batchSize += size / 8
 	}
 	m.mutex.Lock()
 	defer m.mutex.Unlock()

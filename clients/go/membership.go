@@ -133,8 +133,8 @@ func (m *membership) reportExpiry(ctx context.Context) error {
 	m.expiryCheckedAt = time.Now()
 	request := &pb.DescribeConsumerGroupRequest{Group: m.request.Group}
 	described, err := pb.NewConsumerGroupsClient(m).DescribeConsumerGroup(ctx, request)
-	if err != nil {
-		m.Client.Logger.Debug("cannot check for expired records", "cause", err)
+	if err != nil && ctx.Err() == nil {
+		m.Client.Logger.Warn("cannot check for expired records", "cause", err)
 	}
 	for _, gap := range described.GetGaps() {
 		if err := m.reportGap(Gap{ShardID: gap.ShardId, Until: gap.End.AsTime()}); err != nil {

@@ -14,6 +14,9 @@ import (
 	pb "anabranch/anabranchv1"
 )
 
+// The handler's speed is unknown at first.
+const firstBatchRecords = 25
+
 // Record is a stored record, or a part of an aggregate.
 type Record struct {
 	PartitionKey            string
@@ -67,7 +70,7 @@ func (w Worker) run(ctx context.Context, batchMax int, handler func(context.Cont
 	lasting, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(closeTime, cancel) })()
 
-	m := &membership{Worker: w, request: w.request(), batchMax: cmp.Or(batchMax, w.MaxRecords), batchSize: w.MaxRecords}
+	m := &membership{Worker: w, request: w.request(), batchMax: cmp.Or(batchMax, w.MaxRecords), batchSize: firstBatchRecords}
 	m.keeper = keeper{control: link{client: &w.Client, activity: "calling"}, leaseTime: 10 * time.Second, wake: make(chan struct{}, 1)}
 	m.handler = func(batch []Record) error { return handler(lasting, batch) }
 	var keeping sync.WaitGroup

@@ -147,7 +147,7 @@ class Membership:
         try:
             group = self.keeper.call("DescribeConsumerGroup", request)
         except Error as error:
-            log.debug("cannot check for expired records: %s", error)
+            log.warning("cannot check for expired records: %s", error)
             return []
         return [Gap(gap.shard_id, gap.end.ToDatetime(UTC), None) for gap in group.gaps]
 

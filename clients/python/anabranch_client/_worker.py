@@ -16,6 +16,9 @@ from ._membership import Membership
 from ._records import Gap, Record
 from .v1 import consumer_groups_pb2 as pb
 
+# The handler's speed is unknown at first.
+_FIRST_BATCH_RECORDS = 25
+
 
 class Worker:
     """A member of a consumer group. It calls its handler in the thread of `run`, in order for each shard.
@@ -51,7 +54,7 @@ class Worker:
         self._membership = Membership(client or Client(), self._request, unpack_aggregates)
         self._keeper = self._membership.keeper
         self._on_gap = on_gap
-        self._batch_records = max_records
+        self._batch_records = _FIRST_BATCH_RECORDS
 
     def run(self, handler: Callable[[Record], object]) -> None:
         """Processes records until `stop`, a permanent `Error`, or an exception from the handler, which it raises.
@@ -116,7 +119,7 @@ class Worker:
         # A batch that outlasts its lease would otherwise repeat forever.
         if lease.check_overrun(keeper.lease_time):
             self._batch_records = max(int(size * keeper.lease_time / 3 / seconds), 1)
-        elif size == self._batch_records and seconds < keeper.lease_time / 6:
-            self._batch_records *= 2
+        elif size == self._batch_records and seconds < keeper.lease_time / 2:
+            self._batch_records += size if seconds < keeper.lease_time / 6 else size // 8
         lease.exit(end)
         return True

@@ -112,3 +112,8 @@ def a_new_group_can_start_at_a_time(client, stream, worker):
     assert _batches(worker(start=start)) == [[b"end"]]
     with pytest.raises(ValueError, match="time zone"):
         worker(start=start.replace(tzinfo=None))
+
+
+def batches_start_small_and_grow_for_a_fast_handler(client, stream, worker):
+    _put(client, stream, *[b"record"] * 199, b"end")
+    assert [len(batch) for batch in _batches(worker())] == [25, 50, 100, 25]
