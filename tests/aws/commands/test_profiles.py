@@ -64,6 +64,8 @@ def options_and_variables_win_and_a_variable_is_named(server, configured, node, 
     assert stream.encode() in by_option.stdout and stream.encode() in by_variable.stdout
     assert not by_option.stderr and server.tls.encode() in by_variable.stderr
     assert "the region eu-west-3" in configured(_selecting(server), AWS_REGION="eu-west-3").error("tail", "a", PROFILE)
+    other_bundle = configured(_selecting(server), AWS_CA_BUNDLE=str(server.folder / "first.crt"))
+    assert "AWS_CA_BUNDLE overrides" in other_bundle.error("stream", "ls", PROFILE, code=0)
 
 
 def without_our_key_only_the_bundle_applies_and_an_ignored_endpoint_is_named(server, configured, tmp_path):

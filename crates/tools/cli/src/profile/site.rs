@@ -96,8 +96,18 @@ impl Site {
         if let Some(region) = &self.region {
             config.region.clone_from(region);
         }
-        if config.ca_file.is_none() && config.endpoints.iter().any(|url| !url.starts_with("http://")) {
+        if config.endpoints.iter().all(|url| url.starts_with("http://")) {
+            return;
+        }
+
+        if config.ca_file.is_none() {
             config.ca_file = self.ca_file();
+        } else if self.endpoint.is_some()
+            && self.ca_bundle.is_some()
+            && config.ca_file != self.ca_bundle
+            && config.ca_file == variable("AWS_CA_BUNDLE").map(PathBuf::from)
+        {
+            note(&format!("WARNING: AWS_CA_BUNDLE overrides the ca_bundle of the profile {}", self.profile));
         }
     }
 }
