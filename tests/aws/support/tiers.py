@@ -34,7 +34,7 @@ def pytest_configure(config: pytest.Config) -> None:
         if file := config.getoption("skips_to"):
             config.pluginmanager.register(SkipList(file.resolve()))
         if file := config.getoption("failures_to"):
-            config.pluginmanager.register(FailureList(file.resolve(), config))
+            config.pluginmanager.register(FailureList(file.resolve()))
 
 
 class TierFilter:
@@ -106,14 +106,13 @@ class SkipCheck:
 class FailureList:
     """Writes one line for each failure, from which `cargo xtask test` prints the command that repeats it."""
 
-    def __init__(self, file: Path, config: pytest.Config) -> None:
+    def __init__(self, file: Path) -> None:
         self.file = file
-        self.config = config
 
     def pytest_runtest_logreport(self, report: Report) -> None:
         if report.failed:
             # pytest-xdist appends the name of the test's group.
-            name = re.sub(r"@[\w-]+$", "", self.config.cwd_relative_nodeid(report.nodeid))
+            name = re.sub(r"@[\w-]+$", "", report.nodeid)
             with self.file.open("a") as file:
                 print(name, file=file)
 
