@@ -77,6 +77,9 @@ impl Lifetime {
         }
         if !tolerates() {
             activity.responses_written().await;
+            // That does not count frames without data, such as the end of a stream. GOAWAY would overtake them, unless
+            // the connection is polled once more.
+            tokio::task::yield_now().await;
         }
     }
 }
