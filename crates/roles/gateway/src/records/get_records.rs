@@ -78,7 +78,9 @@ pub(crate) async fn read(
     let waits_until = started.plus(request.wait_max);
     let may_end = records.last().is_none() || !matches!(caller, Caller::Aws);
     let is_over = reply.ended && may_end && is_over(gateway, &position, &records, waits_until).await;
-    if reply.ended && !is_over && matches!(caller, Caller::Aws) {
+
+    let holds_end_back = reply.ended && !is_over;
+    if holds_end_back && matches!(caller, Caller::Aws) {
         // A job that stops at 0 would miss the children.
         reply.millis_behind_latest = reply.millis_behind_latest.max(1);
     }
