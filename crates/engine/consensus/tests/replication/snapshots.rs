@@ -400,7 +400,9 @@ async fn snapshot_files_left_by_a_crash_are_removed_at_start() {
     assert_converged(&cluster, &[0, 1, 2]).await;
     cluster.kill(leader).await;
     let dir = cluster.snapshots_dir(&leader.to_string());
-    let (copy, pull) = (dir.join("00007.outgoing/0"), dir.join("00007.incoming/files"));
+    // The killed node shares this process, and one of its threads may still be removing the copy that it has served.
+    let copy = dir.join("00007.outgoing/99");
+    let pull = dir.join("00007.incoming/files");
     for leftover in [&copy, &pull] {
         std::fs::create_dir_all(leftover).unwrap();
         std::fs::write(leftover.join("000001.sst"), "half a table").unwrap();
