@@ -40,16 +40,19 @@ command_errors! {
 
 impl Gated for AbortReshard {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, AbortReshardError> {
-        let (uid, request, catalog) = (self.uid, self.request, edit.catalog());
-        let stream = find_stream(catalog, uid)?;
-        let of_scaling = stream.scaling().map(|scaling| scaling.request);
-        let by_call = of_scaling.or(stream.round().map(|round| round.request)) == Some(request);
-        if !by_call || stream.stream.status != StreamStatus::Updating {
+        let request = self.request;
+        let catalog = edit.catalog();
+        let stream = find_stream(catalog, self.uid)?;
+
+        let scaling_request = stream.scaling().map(|scaling| scaling.request);
+        let is_same_call = scaling_request.or(stream.round().map(|round| round.request)) == Some(request);
+        if !is_same_call || stream.stream.status != StreamStatus::Updating {
             return Err(AbortReshardError::NotInProgress { request });
         }
         if let Some(round) = stream.round().filter(|round| round.stage == RoundStage::Sealing) {
             return Err(AbortReshardError::Sealing { round: round.id });
         }
+
         let mut history = stream.history().cloned().unwrap_or_default();
         history.end_scaling();
         let active = stream.with_stream(Stream { status: StreamStatus::Active, ..stream.stream.clone() });

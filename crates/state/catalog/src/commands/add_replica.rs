@@ -52,7 +52,8 @@ command_errors! {
 impl Gated for AddReplica {
     fn change(self, edit: &mut Edit<'_>) -> Result<ReplicaAdded, AddReplicaError> {
         let map = edit.catalog().shard_map();
-        let (group, node) = (find_group(&map, self.group)?, find_node(&map, self.node)?);
+        let group = find_group(&map, self.group)?;
+        let node = find_node(&map, self.node)?;
         if let Some(there) = group.replicas.iter().find(|replica| replica.node == node.id) {
             return Err(AddReplicaError::AlreadyThere { node: node.id, replica: there.id, state: there.state });
         }

@@ -55,10 +55,12 @@ pub(super) fn is_protected(map: &StreamMap) -> bool {
 
 /// Marks the stream `Deleting`, unless it already is.
 pub(super) fn begin_delete(edit: &mut Edit<'_>, stream: &StreamMap) -> StreamDeleting {
-    let (uid, groups) = (stream.stream.uid, stream.groups());
+    let uid = stream.stream.uid;
+    let groups = stream.groups();
     if stream.stream.status == StreamStatus::Deleting {
         return StreamDeleting { uid, groups, version: stream.stream.version };
     }
+
     let version = edit.next_version();
     edit.set_status(stream, StreamStatus::Deleting);
     StreamDeleting { uid, groups, version }

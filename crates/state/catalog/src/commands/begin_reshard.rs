@@ -52,21 +52,26 @@ command_errors! {
 
 impl Gated for BeginReshard {
     fn change(self, edit: &mut Edit<'_>) -> Result<ReshardBegun, BeginReshardError> {
-        let (uid, catalog) = (self.uid, edit.catalog());
-        let stream = find_stream(catalog, uid)?;
+        let catalog = edit.catalog();
+        let stream = find_stream(catalog, self.uid)?;
         let mut history = stream.history().cloned().unwrap_or_default();
         if let Some(begun) = history.previous_outcome(self.request) {
             return Ok(begun);
         }
-        let steps = |reason| BeginReshardError::Steps { reason };
-        steps::check_known(&stream, &self.steps).map_err(steps)?;
+
+        let invalid_steps = |reason| BeginReshardError::Steps { reason };
+        steps::check_known(&stream, &self.steps).map_err(invalid_steps)?;
         check_stream_active(&stream.stream)?;
-        let (current, limit) = (catalog.open_shard_count(stream.stream.account), self.shard_limit);
+
+        let current = catalog.open_shard_count(stream.stream.account);
+        let limit = self.shard_limit;
         let requested = u32::try_from(steps::open_shard_delta(&self.steps)).unwrap_or(0);
         if requested > 0 && current.saturating_add(requested) > limit {
             return Err(BeginReshardError::ShardLimit { current, limit, requested });
         }
-        let children = steps::children(catalog, &stream, &self.steps, self.now, STREAM_SHARDS_MAX).map_err(steps)?;
+
+        let children =
+            steps::children(catalog, &stream, &self.steps, self.now, STREAM_SHARDS_MAX).map_err(invalid_steps)?;
         let round = Round { id: edit.next_version(), request: self.request, stage: RoundStage::Preparing, children };
         let with_round = begin_round(&stream, round);
         let begun = ReshardBegun {
@@ -74,6 +79,7 @@ impl Gated for BeginReshard {
             before: stream.open_count(),
             after: u32::try_from(with_round.open_after_round().count()).expect("shard ids have 31 bits"),
         };
+
         history.record(self.request, begun);
         edit.replace_stream(&stream, with_round.with_history(Some(history)));
         Ok(begun)
@@ -83,6 +89,7 @@ impl Gated for BeginReshard {
 /// Returns the stream with `round` pending, and reserves the children's ids.
 pub(crate) fn begin_round(stream: &StreamMap, round: Round) -> StreamMap {
     let last = round.children.last().expect("a round has children");
-    let (status, next_shard) = (StreamStatus::Updating, ShardId(last.id.0 + 1));
+    let status = StreamStatus::Updating;
+    let next_shard = ShardId(last.id.0 + 1);
     stream.with_stream(Stream { status, next_shard, ..stream.stream.clone() }).with_round(Some(round))
 }

@@ -89,9 +89,11 @@ impl Bootstrap {
 impl Apply for Bootstrap {
     fn apply(self, edit: &mut Edit<'_>) -> Result<Bootstrapped, BootstrapError> {
         self.validate(edit.catalog())?;
+
         edit.put_cluster(Cluster { id: self.cluster, bootstrapped: self.now, feature_level: self.feature_level });
         let current = TokenKey { id: 1, secret: self.token_secret, created: self.now };
         edit.put_token_keys(TokenKeys { current, previous: None });
+
         edit.reserve_node_id(self.node);
         edit.put_node(Node {
             id: self.node,
@@ -104,6 +106,7 @@ impl Apply for Bootstrap {
             roles: NodeRoles::ALL,
             name: NodeName::default(),
         });
+
         let groups: Vec<Group> = (0..=self.data_groups)
             .map(|_| {
                 let replica = Replica { id: edit.take_replica_id(), node: self.node, state: ReplicaState::Member };
@@ -113,6 +116,7 @@ impl Apply for Bootstrap {
         for group in &groups {
             edit.put_group(group.clone());
         }
+
         let first = groups[0].replicas[0].id;
         assert_eq!(first, Catalog::FIRST_METADATA_REPLICA, "the metadata group comes first");
         Ok(Bootstrapped { groups: groups.into_iter().filter(|group| group.id != GroupId::METADATA).collect() })

@@ -25,6 +25,7 @@ impl Gated for CancelRestore {
         let map = edit.catalog().shard_map();
         let restore = map.restore().filter(|restore| restore.generation == self.generation);
         let restore = restore.ok_or_else(|| invalid("that restore is not the latest one"))?;
+
         match (restore.stage, self.stage) {
             (Importing, Cancelling) => edit.put_restore(Restore { stage: Cancelling, ..restore.clone() }),
             (Cancelling, Cancelled) => {

@@ -99,18 +99,20 @@ impl CommitReshard {
 
 impl Gated for CommitReshard {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, CommitReshardError> {
-        let (uid, catalog) = (self.uid, edit.catalog());
-        let stream = find_stream(catalog, uid)?;
+        let catalog = edit.catalog();
+        let stream = find_stream(catalog, self.uid)?;
         let round = round_in_progress(&stream, self.round);
         let round = round.ok_or(CommitReshardError::NotInProgress { round: self.round })?;
         if round.stage == RoundStage::Preparing {
             return Err(CommitReshardError::Preparing { round: round.id });
         }
+
         let endings = self.endings(&stream, round)?;
         let at = self.commit_time(&stream);
         if at.as_secs() > CREATED_SECONDS_MAX {
             return Err(CommitReshardError::Time { at });
         }
+
         let after = stream.with_shards(shards_after(&stream, round, &endings, at)).with_round(None);
         let status = if stream.scaling().is_some() { StreamStatus::Updating } else { StreamStatus::Active };
         let after = after.with_stream(Stream { status, ..stream.stream.clone() });

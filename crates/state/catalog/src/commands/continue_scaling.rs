@@ -58,12 +58,14 @@ command_errors! {
 
 impl Gated for ContinueScaling {
     fn change(self, edit: &mut Edit<'_>) -> Result<RoundBegun, ContinueScalingError> {
-        let (uid, request, catalog) = (self.uid, self.request, edit.catalog());
-        let stream = find_stream(catalog, uid)?;
+        let request = self.request;
+        let catalog = edit.catalog();
+        let stream = find_stream(catalog, self.uid)?;
         scaling_in_progress(&stream, request).ok_or(ContinueScalingError::NotInProgress { request })?;
         if let Some(round) = stream.round() {
             return Err(ContinueScalingError::Round { round: round.id });
         }
+
         let children = steps::children(catalog, &stream, &self.steps, self.now, SCALING_SHARDS_MAX)
             .map_err(|reason| ContinueScalingError::Steps { reason })?;
         let round = edit.next_version();

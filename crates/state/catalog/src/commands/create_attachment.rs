@@ -73,11 +73,14 @@ impl CreateAttachment {
         if stream.mode() != StreamMode::OnDemand {
             return Err(AttachmentError::Provisioned { uid: self.uid });
         }
-        let (kind, account) = (self.settings.kind(), stream.stream.account);
+
+        let kind = self.settings.kind();
+        let account = stream.stream.account;
         let named = map.attachments(kind).find(|(of, other)| of.stream.account == account && other.name == self.name);
         if let Some((_, other)) = named {
             return Err(AttachmentError::Exists { id: other.id, name: other.name.clone() });
         }
+
         let current = match kind {
             AttachmentKind::Queue => stream.counted_consumers(),
             AttachmentKind::Channel => stream.attachment_count(kind),

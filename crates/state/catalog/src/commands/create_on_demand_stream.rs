@@ -77,6 +77,7 @@ impl CreateOnDemandStream {
         if let Some(outcome) = stream.previous_outcome(edit.catalog()) {
             return Ok(outcome);
         }
+
         let map = &edit.catalog().map;
         // Skip the limit for an existing name, because a name conflict is reported first.
         let is_new = map.stream_named(stream.account, &stream.name).is_none();
@@ -84,8 +85,10 @@ impl CreateOnDemandStream {
         if is_new && current >= limit {
             return Err(CreateOnDemandStreamError::StreamLimit { current, limit });
         }
+
         let request = stream.request;
         let created = stream.apply(edit).map_err(|reason| CreateOnDemandStreamError::Stream { reason })?;
+
         let map = edit.catalog().map.stream(created.uid).cloned().expect("just created");
         let mut capacity = Capacity { mode: StreamMode::OnDemand, warm_mibps, ..Capacity::default() };
         capacity.distribution.strategy = strategy;

@@ -90,19 +90,23 @@ impl CreateStream {
         if let Some(stream) = catalog.map.stream_named(self.account, &self.name) {
             return Err(CreateStreamError::Exists { status: stream.stream.status });
         }
+
         let requested = self.shard_count.get();
         if requested > STREAM_SHARDS_MAX {
             return Err(CreateStreamError::StreamShardLimit { requested, limit: STREAM_SHARDS_MAX });
         }
-        let (current, limit) = (catalog.open_shard_count(self.account), self.shard_limit);
+        let current = catalog.open_shard_count(self.account);
+        let limit = self.shard_limit;
         if current.saturating_add(requested) > limit {
             return Err(CreateStreamError::ShardLimit { current, limit, requested });
         }
+
         let used = catalog.floor_s(self.account, &self.name);
         let created_s = used.map_or(0, |floor_s| floor_s.saturating_add(1)).max(self.now.as_secs());
         if created_s > CREATED_SECONDS_MAX {
             return Err(CreateStreamError::Time { created_s });
         }
+
         if !catalog.map.has_available_data_group() {
             return Err(CreateStreamError::NoGroup);
         }
@@ -126,6 +130,7 @@ impl Apply for CreateStream {
             return Ok(outcome);
         }
         let created_s = self.validate(edit.catalog())?;
+
         let groups = place_stream(edit.catalog(), self.shard_count.get(), RETENTION_DEFAULT, StreamLimits::Default);
         let tiles = HashKeyRange::tiles(self.shard_count);
         let shards: Vec<Shard> = (0..)
@@ -140,7 +145,9 @@ impl Apply for CreateStream {
                 closed: None,
             })
             .collect();
-        let (uid, version) = (edit.take_stream_uid(), edit.next_version());
+
+        let uid = edit.take_stream_uid();
+        let version = edit.next_version();
         let stream = Stream {
             uid,
             account: self.account,

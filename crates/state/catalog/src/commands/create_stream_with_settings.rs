@@ -60,12 +60,14 @@ impl Gated for CreateStreamWithSettings {
         if let Some(outcome) = stream.previous_outcome(edit.catalog()) {
             return Ok(outcome);
         }
+
         if !(RECORD_BYTES_DEFAULT..=RECORD_BYTES_MAX).contains(&max_record_bytes) {
             return Err(CreateStreamWithSettingsError::RecordSize { min: RECORD_BYTES_DEFAULT, max: RECORD_BYTES_MAX });
         }
         if let Some((requested, limit)) = too_many(&tags) {
             return Err(CreateStreamWithSettingsError::TagLimit { requested, limit });
         }
+
         let tagging = (!tags.is_empty()).then(|| Tagging { tags, recent: vec![stream.request] });
         let created = match mode {
             InitialMode::Provisioned => {
@@ -76,6 +78,7 @@ impl Gated for CreateStreamWithSettings {
             }
         };
         let created = created.map_err(|reason| CreateStreamWithSettingsError::Stream { reason })?;
+
         let map = edit.catalog().map.stream(created.uid).cloned().expect("just created");
         let sized = map.with_stream(Stream { max_record_bytes, ..map.stream.clone() });
         edit.replace_stream(&map, sized.with_tagging(tagging));

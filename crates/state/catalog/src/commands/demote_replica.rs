@@ -23,7 +23,8 @@ command! {
 
 impl Gated for DemoteReplica {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, RemoveReplicaError> {
-        let (group, replica) = (GroupId::METADATA, self.replica);
+        let group = GroupId::METADATA;
+        let replica = self.replica;
         let cancels_promotion = edit.catalog().feature_level() >= REPAIR_LEVEL;
         transition_replica(edit, group, replica, |found| {
             if cancels_promotion && found.replica.state == ReplicaState::Joining {

@@ -41,7 +41,8 @@ encoded! {
 
 impl Apply for FinishDeleteStream {
     fn apply(self, edit: &mut Edit<'_>) -> Result<StreamDeleted, FinishDeleteStreamError> {
-        let (uid, catalog) = (self.uid, edit.catalog());
+        let uid = self.uid;
+        let catalog = edit.catalog();
         if uid.0 == 0 || uid >= catalog.counters.next_stream {
             return Err(FinishDeleteStreamError::NeverExisted { uid });
         }
@@ -52,11 +53,13 @@ impl Apply for FinishDeleteStream {
         if status != StreamStatus::Deleting {
             return Err(FinishDeleteStreamError::NotDeleting { uid, status });
         }
+
         let used = stream.shards().iter().map(|shard| shard.created_s).max();
         let floor = CreatedFloor { created_s: used.expect("a stream has shards") };
         let version = edit.next_version();
         edit.put_floor(stream.stream.account, stream.stream.name.clone(), floor);
         forget_lowest_floors(edit);
+
         edit.remove_stream(&stream);
         if edit.catalog().feature_level() >= DELETED_STREAMS_LEVEL {
             edit.put_deleted_stream(&stream.stream);
@@ -81,7 +84,8 @@ fn forget_lowest_floors(edit: &mut Edit<'_>) {
 }
 
 impl Catalog {
-    /// A second that no deleted stream of this name has exceeded. A forgotten floor was at most the lowest one left.
+    /// An upper bound on the creation seconds of the deleted streams of this name. The lowest floors are forgotten
+    /// first, so the lowest remaining floor bounds them all.
     pub(super) fn floor_s(&self, account: AccountId, name: &StreamName) -> Option<u64> {
         // A restore removes the floors of its names, so a catalog that has forgotten some can be below the limit.
         let may_have_forgotten = self.feature_level() >= BOUNDED_FLOORS_LEVEL && self.floors.len() >= FLOORS_MAX / 2;

@@ -34,15 +34,18 @@ command_errors! {
 
 impl Gated for FinishRetention {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, FinishRetentionError> {
-        let (uid, change, catalog) = (self.uid, self.change, edit.catalog());
-        let map = find_stream(catalog, uid)?;
+        let change = self.change;
+        let catalog = edit.catalog();
+        let map = find_stream(catalog, self.uid)?;
         let stream = &map.stream;
         if change == MapVersion(0) || change > stream.retention_changes.last {
             return Err(FinishRetentionError::NotInProgress { change });
         }
+
         let pending = stream.retention_changes.pending.filter(|_| change == stream.retention_changes.last);
         // An older change, or one with nothing pending, has already finished.
         let Some(retention) = pending else { return Ok(edit.recorded()) };
+
         let status = match stream.status {
             StreamStatus::Deleting => StreamStatus::Deleting,
             StreamStatus::Creating | StreamStatus::Active | StreamStatus::Updating => StreamStatus::Active,

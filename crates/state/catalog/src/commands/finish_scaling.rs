@@ -46,17 +46,21 @@ command_errors! {
 
 impl Gated for FinishScaling {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, FinishScalingError> {
-        let (uid, request, catalog) = (self.uid, self.request, edit.catalog());
-        let stream = find_stream(catalog, uid)?;
+        let request = self.request;
+        let catalog = edit.catalog();
+        let stream = find_stream(catalog, self.uid)?;
         let scaling = scaling_in_progress(&stream, request);
         let scaling = scaling.ok_or(FinishScalingError::NotInProgress { request })?;
         if let Some(round) = stream.round() {
             return Err(FinishScalingError::Round { round: round.id });
         }
-        let (open, target) = (stream.open_count(), scaling.target);
+
+        let open = stream.open_count();
+        let target = scaling.target;
         if open != target {
             return Err(FinishScalingError::TargetNotReached { open, target });
         }
+
         let mut history = stream.history().cloned().unwrap_or_default();
         history.end_scaling();
         let active = stream.with_stream(Stream { status: StreamStatus::Active, ..stream.stream.clone() });

@@ -34,11 +34,13 @@ command_errors! {
 
 impl Gated for ForgetReplica {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, ForgetReplicaError> {
-        let (map, replica) = (edit.catalog().shard_map(), self.replica);
+        let map = edit.catalog().shard_map();
+        let replica = self.replica;
         if edit.catalog().has_retired(self.group) {
             edit.change_groups(|changes| changes.forget_retired(|group, own| group == self.group && own.id == replica));
             return Ok(edit.recorded());
         }
+
         let group = find_group(&map, self.group)?;
         match group.replica(replica).map(|replica| replica.state) {
             // Ids are never reused, so an id below the counter was already removed.

@@ -10,7 +10,8 @@ use crate::recorded::Recorded;
 use anabranch_types::{Incarnation, NodeId};
 
 command! {
-    /// Sent by a member at each start. Idempotent. Placement then moves away what the node has no role for.
+    /// Sent by a member at each start. Idempotent. Placement then moves away the replicas and votes for which the node
+    /// lacks the role.
     pub struct LabelNode -> Result<Recorded, DescribeNodeError> {
         pub node: NodeId,
         /// Identifies the node's data directory.

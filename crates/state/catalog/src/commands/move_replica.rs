@@ -56,11 +56,13 @@ command_errors! {
 impl Gated for MoveReplica {
     fn change(self, edit: &mut Edit<'_>) -> Result<ReplicaAdded, MoveReplicaError> {
         let map = edit.catalog().shard_map();
-        let (group, old) = (find_group(&map, self.group)?, self.replica);
+        let group = find_group(&map, self.group)?;
+        let old = self.replica;
         let state = group.replica(old).ok_or(NoReplica { group: group.id, replica: old })?.state;
         if state != ReplicaState::Member {
             return Err(MoveReplicaError::State { replica: old, state });
         }
+
         let node = find_node(&map, self.node)?;
         if let Some(there) = group.replicas.iter().find(|replica| replica.node == node.id).map(|there| there.id) {
             if group.replacement == Some(Replacement { old, new: there }) {
@@ -68,6 +70,7 @@ impl Gated for MoveReplica {
             }
             return Err(MoveReplicaError::AlreadyThere { node: node.id, there });
         }
+
         check_active(node)?;
         check_settled(group)?;
         check_not_splitting(&map, group.id)?;
@@ -75,6 +78,7 @@ impl Gated for MoveReplica {
         if members.is_multiple_of(2) {
             return Err(MoveReplicaError::Even { members });
         }
+
         let new = edit.take_replica_id();
         let joining = Replica { id: new, node: node.id, state: ReplicaState::Joining };
         let replicas = group.replicas.iter().copied().chain([joining]).collect();

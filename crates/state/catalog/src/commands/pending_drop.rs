@@ -37,7 +37,8 @@ command_errors! {
 
 impl Gated for DeferDrop {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, PendingDropError> {
-        let (uid, catalog) = (self.uid, edit.catalog());
+        let uid = self.uid;
+        let catalog = edit.catalog();
         if let Some(&group) = self.groups.iter().find(|id| !catalog.shard_counts.open_by_group.contains_key(*id)) {
             return Err(NoGroup { group }.into());
         }

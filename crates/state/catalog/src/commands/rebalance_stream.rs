@@ -43,18 +43,21 @@ command_errors! {
 impl RebalanceStream {
     /// Checks that the rounds can run, and returns the moves in their stored form.
     fn ranges(&self, catalog: &Catalog, stream: &StreamMap) -> Result<Vec<(HashKeyRange, GroupId)>, StepsError> {
-        let (mut ranges, mut splits) = (Vec::new(), Vec::new());
+        let mut ranges = Vec::new();
+        let mut splits = Vec::new();
         for &ShardMove { shard, group } in &self.moves {
             let shard = stream.shard(shard).ok_or(StepsError::NoShard { shard })?;
             ranges.push((shard.range, group));
             splits.push(halve(shard));
         }
         steps::children(catalog, stream, &splits, Timestamp::EPOCH, SCALING_SHARDS_MAX)?;
+
         // Each move adds two halves and their child.
         let requested = u32::try_from(stream.shards().len() + 3 * ranges.len()).unwrap_or(u32::MAX);
         if requested > STREAM_SHARDS_KEPT_MAX {
             return Err(StepsError::KeptShardLimit { requested, limit: STREAM_SHARDS_KEPT_MAX });
         }
+
         ranges.sort_unstable_by_key(|(range, _)| range.start());
         Ok(ranges)
     }
@@ -68,15 +71,18 @@ impl Gated for RebalanceStream {
         if let Some(begun) = history.previous_outcome(self.request) {
             return Ok(begun);
         }
+
         check_stream_active(&stream.stream)?;
         if let Some(bad) = self.moves.iter().find(|one| !catalog.shard_counts.open_by_group.contains_key(&one.group)) {
             return Err(NoGroup { group: bad.group }.into());
         }
         history.moves = self.ranges(catalog, &stream).map_err(|reason| RebalanceStreamError::Steps { reason })?;
+
         let open = stream.open_count();
         let begun = ReshardBegun { version: edit.next_version(), before: open, after: open };
         history.scaling = Some(Scaling { request: self.request, target: open });
         history.record(self.request, begun);
+
         let updating = stream.with_stream(Stream { status: StreamStatus::Updating, ..stream.stream.clone() });
         edit.replace_stream(&stream, updating.with_history(Some(history)));
         Ok(begun)

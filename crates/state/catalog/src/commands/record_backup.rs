@@ -1,4 +1,4 @@
-//! Records the time of the last backup without gaps and its interval, for monitoring.
+//! Records the time of the last complete backup, and the interval between backups, for monitoring.
 
 use crate::commands::checks::Gated;
 use crate::commands::declare::{command, command_errors};

@@ -128,6 +128,7 @@ impl BeginRecovery {
         for node in map.nodes().filter(|node| self.lost_nodes.contains(&node.id)) {
             edit.put_node(Node { state: NodeState::Lost, ..node.clone() });
         }
+
         let rows = map.groups().filter_map(|group| Some((group, self.groups.get(&group.id)?)));
         let halted: Vec<_> = rows.map(|(group, nodes)| (group.id, self.halt(edit, group, nodes))).collect();
         edit.change_recovery(|recovery| {
@@ -139,7 +140,8 @@ impl BeginRecovery {
         });
     }
 
-    /// The replicas of lost nodes are forgotten and not retired, so that no node that returns deletes their records.
+    /// The replicas of lost nodes are forgotten instead of retired. A node that returns would delete a retired
+    /// replica's records.
     fn halt(&self, edit: &mut Edit<'_>, group: &Group, nodes: &BTreeSet<NodeId>) -> GroupRecovery {
         let mut replicas = group.replicas.clone();
         replicas.retain(|replica| !self.lost_nodes.contains(&replica.node));
@@ -149,9 +151,11 @@ impl BeginRecovery {
         for &node in nodes.iter().filter(|node| group.replicas.iter().all(|own| own.node != **node)) {
             replicas.push(Replica { id: edit.take_replica_id(), node, state: ReplicaState::Member });
         }
+
         let halted = Group { id: group.id, replicas, replacement: None };
         let recovery = halted_recovery(edit, &halted, self.generation);
         edit.put_group(halted);
+
         // A split stays pending, because only the best survivor knows whether it still has the shards.
         edit.change_groups(|changes| {
             if let Some(split) = changes.splits.get_mut(&group.id) {
@@ -211,6 +215,7 @@ impl Gated for ResumeGroup {
         let group = find_group(&map, self.group)?;
         let best = recovery.best_survivor().filter(|best| group.replica(*best).is_some());
         require(best.is_some(), "a survivor has not reported its log")?;
+
         let replicas = group.replicas.iter().map(|&replica| {
             if Some(replica.id) == best {
                 Replica { id: recovery.replica, state: ReplicaState::Member, ..replica }
@@ -219,6 +224,7 @@ impl Gated for ResumeGroup {
             }
         });
         edit.put_group(Group { id: group.id, replicas: replicas.collect(), replacement: None });
+
         let copying = GroupRecovery { stage: RecoveryStage::Copying, newest_arrival: self.newest_arrival, ..recovery };
         edit.put_group_recovery(group.id, copying);
         finish_if_copied(edit, group.id);

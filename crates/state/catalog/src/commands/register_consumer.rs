@@ -60,7 +60,8 @@ impl RegisterConsumer {
         if let Some(consumer) = stream.consumer(&self.name) {
             return Err(RegisterConsumerError::Exists { created: consumer.created });
         }
-        let (current, limit) = (stream.counted_consumers(), self.consumer_limit);
+        let current = stream.counted_consumers();
+        let limit = self.consumer_limit;
         if current >= limit { Err(RegisterConsumerError::Limit { current, limit }) } else { Ok(()) }
     }
 

@@ -85,15 +85,18 @@ impl RegisterNode {
         if cluster < needed {
             return Err(RegisterNodeError::ClusterLevel { cluster, needed });
         }
+
         let map = edit.catalog().shard_map();
         let metadata = map.group(GroupId::METADATA).expect("check(): a cluster has the metadata group");
         let predecessors = self.predecessors(&map);
         if let Some(node) = indispensable(metadata, &predecessors) {
             return Err(RegisterNodeError::AddressTaken { node });
         }
+
         for lost in predecessors {
             edit.put_node(Node { state: NodeState::Lost, ..lost });
         }
+
         let node = edit.take_node_id();
         edit.put_node(Node {
             id: node,

@@ -40,7 +40,8 @@ command_errors! {
 
 impl Gated for RemoveNode {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, RemoveNodeError> {
-        let (map, node) = (edit.catalog().shard_map(), self.node);
+        let map = edit.catalog().shard_map();
+        let node = self.node;
         let state = match map.node(node) {
             Some(current) => current.state,
             // Ids are never reused, so an id below the counter was already removed.
@@ -50,15 +51,18 @@ impl Gated for RemoveNode {
         if state.keeps_replicas() {
             return Err(RemoveNodeError::NodeState { node, state });
         }
+
         let mut groups = map.groups().chain(map.splits().map(|split| &split.child));
         let held = groups.find_map(|group| group.replica_on(node).map(|replica| (group.id, replica.id)));
         if let Some((group, replica)) = held {
             return Err(RemoveNodeError::Holds { node, group, replica });
         }
+
         for group in map.groups().filter(|group| group.replicas.iter().any(|replica| replica.node == node)) {
             debug_assert!(group.replicas.iter().all(|own| own.node != node || own.state == ReplicaState::Retired));
             edit.forget_replicas(group, |kept| kept.node != node);
         }
+
         edit.change_groups(|changes| changes.forget_retired(|_, replica| replica.node == node));
         edit.remove_node(node);
         // The node may have been the last one with an older build.

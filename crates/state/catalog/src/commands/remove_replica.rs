@@ -45,7 +45,8 @@ command_errors! {
 
 impl Gated for RemoveReplica {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, RemoveReplicaError> {
-        let (group, replica) = (self.group, self.replica);
+        let group = self.group;
+        let replica = self.replica;
         check_not_splitting(&edit.catalog().map, group)?;
         transition_replica(edit, group, replica, |found| {
             match found.replica.state {

@@ -84,22 +84,26 @@ impl RemoveShards {
 
 impl Gated for RemoveShards {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, RemoveShardsError> {
-        let (uid, catalog) = (self.uid, edit.catalog());
+        let uid = self.uid;
+        let catalog = edit.catalog();
         let stream = find_stream(catalog, uid)?;
         let gone = self.validate(&stream)?;
         if gone.is_empty() {
             return Ok(edit.recorded());
         }
+
         let (removed, left): (Vec<&Shard>, Vec<&Shard>) =
             stream.shards().iter().partition(|shard| gone.contains(&shard.id));
         let mut history = stream.history().cloned().unwrap_or_default();
         let ends = removed.into_iter().filter_map(|shard| shard.closed).map(|closed| closed.at);
         history.removed_until = ends.fold(history.removed_until, Timestamp::max);
+
         let mut after = stream.with_shards(left.into_iter().copied().collect());
         if catalog.feature_level() >= FORGET_SHARDS_LEVEL {
             after.stream.cuts.retain(|shard, _| stream.shard(*shard).is_some() && !gone.contains(shard));
         }
         edit.replace_stream(&stream, after.with_history(Some(history)));
+
         if stream.stream.tiering != Tiering::Never {
             gone.into_iter().for_each(|shard| edit.abandon_tier_folders(uid, Some(shard)));
         }

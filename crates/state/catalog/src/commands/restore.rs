@@ -177,12 +177,14 @@ impl Gated for RestoreStream {
         if !catalog.map.is_restoring() {
             return Err(invalid("no restore is in progress"));
         }
+
         let stream = stream_to_add(catalog, &self.image)?;
         let header = &stream.stream;
         let named = catalog.map.stream_named(header.account, &header.name).map(|named| named.stream.uid);
         if named == Some(header.uid) {
             return Ok(edit.recorded());
         }
+
         // The uid of a deleted stream can name a folder of the tier that waits for its deletion.
         let was_used = catalog.map.tier_garbage().keys().any(|of| of.cluster.is_none() && of.stream == header.uid);
         if named.is_some()
@@ -192,6 +194,7 @@ impl Gated for RestoreStream {
         {
             return Err(invalid(format!("another stream has the name or the uid of {}", header.name)));
         }
+
         add(edit, &stream, header.uid, self.retention_min)
     }
 }
@@ -231,7 +234,8 @@ fn has_begun(map: &ShardMap, wanted: &Restore) -> Result<bool, RestoreError> {
 }
 
 fn check_generation(map: &ShardMap, generation: u8) -> Result<(), RestoreError> {
-    let (previous, most) = (map.generation(), Counter::GENERATION_MAX);
+    let previous = map.generation();
+    let most = Counter::GENERATION_MAX;
     if generation <= previous || generation > most {
         return Err(invalid(format!("generation {generation} must be above {previous} and at most {most}")));
     }
@@ -248,25 +252,20 @@ fn stream_to_add(catalog: &Catalog, image: &Image) -> Result<Arc<StreamMap>, Res
     if !restore.covers(stream.stream.account, name) {
         return Err(invalid(format!("stream {name} is not part of the restore")));
     }
-    // Older builds cannot read the row of such a key, and reject the image too.
-    if catalog.feature_level() < STREAM_RESTORE_LEVEL && stream.data_keys().any(|key| key.origin.is_some()) {
-        return Err(invalid(format!("stream {name} needs feature level {STREAM_RESTORE_LEVEL}: {UPGRADE_ADVICE}")));
-    }
-    if catalog.feature_level() < DISTRIBUTION_LEVEL && stream.distribution() != Distribution::default() {
-        return Err(invalid(format!("stream {name} needs feature level {DISTRIBUTION_LEVEL}: {UPGRADE_ADVICE}")));
-    }
-    if catalog.feature_level() < STREAM_LIMITS_LEVEL && stream.stream.limits != StreamLimits::Default {
-        return Err(invalid(format!("stream {name} needs feature level {STREAM_LIMITS_LEVEL}: {UPGRADE_ADVICE}")));
-    }
-    if catalog.feature_level() < QUEUES_LEVEL && stream.all_attachments().next().is_some() {
-        return Err(invalid(format!("stream {name} needs feature level {QUEUES_LEVEL}: {UPGRADE_ADVICE}")));
-    }
-    if catalog.feature_level() < STORAGE_LIMITS_LEVEL && stream.stream.has_storage_limits() {
-        return Err(invalid(format!("stream {name} needs feature level {STORAGE_LIMITS_LEVEL}: {UPGRADE_ADVICE}")));
-    }
-    if catalog.feature_level() < TIERING_LEVEL && stream.stream.tiering != Tiering::Never {
-        return Err(invalid(format!("stream {name} needs feature level {TIERING_LEVEL}: {UPGRADE_ADVICE}")));
-    }
+
+    let require_level = |level: u16, uses_feature: bool| {
+        if uses_feature && catalog.feature_level() < level {
+            return Err(invalid(format!("stream {name} needs feature level {level}: {UPGRADE_ADVICE}")));
+        }
+        Ok(())
+    };
+    // Older builds cannot read the row of a key with an origin, and reject the image too.
+    require_level(STREAM_RESTORE_LEVEL, stream.data_keys().any(|key| key.origin.is_some()))?;
+    require_level(DISTRIBUTION_LEVEL, stream.distribution() != Distribution::default())?;
+    require_level(STREAM_LIMITS_LEVEL, stream.stream.limits != StreamLimits::Default)?;
+    require_level(QUEUES_LEVEL, stream.all_attachments().next().is_some())?;
+    require_level(STORAGE_LIMITS_LEVEL, stream.stream.has_storage_limits())?;
+    require_level(TIERING_LEVEL, stream.stream.tiering != Tiering::Never)?;
     Ok(Arc::clone(stream))
 }
 
@@ -288,7 +287,8 @@ fn add(
 
 /// The stream under `uid`. Its data keys stay bound to the uid that they were generated for.
 fn with_uid(stream: &StreamMap, uid: StreamUid) -> StreamMap {
-    let (mut header, mut encryption) = (stream.stream.clone(), stream.encryption().clone());
+    let mut header = stream.stream.clone();
+    let mut encryption = stream.encryption().clone();
     if uid != header.uid {
         encryption.keys.values_mut().for_each(|key| key.origin = Some(key.bound_to(header.uid)));
     }
@@ -304,11 +304,14 @@ fn adopted(catalog: &Catalog, stream: &StreamMap, retention_min: Duration) -> St
     let open = stream.open_shards().zip(&groups);
     let closed = stream.shards().iter().filter(|shard| !shard.is_open()).zip(groups.iter().cycle());
     let shards = open.chain(closed).map(|(shard, group)| Shard { group: *group, ..*shard }).collect();
-    let (mut header, mut policies) = (stream.stream.clone(), stream.policy_rows().clone());
+
+    let mut header = stream.stream.clone();
+    let mut policies = stream.policy_rows().clone();
     header.retention = retention;
     if catalog.map.active_tier().is_none() || header.tiering == Tiering::Stopped {
         header.tiering = Tiering::Never;
     }
+
     header.version = header.version.max(catalog.map.version());
     for policy in policies.values_mut().filter_map(|row| row.policy.as_mut()) {
         header.version = MapVersion(header.version.0 + 1);

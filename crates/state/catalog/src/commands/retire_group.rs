@@ -94,8 +94,10 @@ impl Gated for RetireGroup {
         if edit.catalog().has_retired(id) {
             return Ok(edit.recorded());
         }
+
         let map = edit.catalog().shard_map();
         let group = map.unused(id)?;
+
         let own = BTreeSet::from([id]);
         if map.is_aged(id) {
             edit.put_aged_groups(&map.aged_groups - &own);
@@ -112,6 +114,7 @@ impl Gated for RetireGroup {
         if map.recovery(id).is_some() {
             edit.change_recovery(|recovery| drop(recovery.groups.remove(&id)));
         }
+
         edit.change_groups(|changes| {
             changes.cancelled.remove(&id);
             changes.retire(group);

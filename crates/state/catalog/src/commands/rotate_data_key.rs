@@ -43,14 +43,15 @@ command_errors! {
 
 impl Gated for RotateDataKey {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, RotateDataKeyError> {
-        let (uid, key) = (self.uid, self.replaced);
-        let stream = find_stream(edit.catalog(), uid)?;
+        let key = self.replaced;
+        let stream = find_stream(edit.catalog(), self.uid)?;
         let mut encryption = stream.encryption().clone();
         let active_key = encryption.setting.active_key.clone().filter(|active_key| active_key.key == key);
         let Some(ActiveKey { master, .. }) = active_key else { return Err(RotateDataKeyError::NotActiveKey { key }) };
         if encryption.keys.len() >= DATA_KEYS_MAX as usize {
             return Err(RotateDataKeyError::KeyLimit { limit: DATA_KEYS_MAX });
         }
+
         let key = encryption.add(self.wrapped, self.now);
         encryption.setting.active_key = Some(ActiveKey { key, master });
         edit.replace_stream(&stream, stream.with_encryption(encryption));

@@ -36,8 +36,8 @@ command_errors! {
 
 impl Gated for SealParents {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, SealParentsError> {
-        let (uid, catalog) = (self.uid, edit.catalog());
-        let stream = find_stream(catalog, uid)?;
+        let catalog = edit.catalog();
+        let stream = find_stream(catalog, self.uid)?;
         let round = round_in_progress(&stream, self.round);
         let round = round.ok_or(SealParentsError::NotInProgress { round: self.round })?;
         if round.stage == RoundStage::Sealing {

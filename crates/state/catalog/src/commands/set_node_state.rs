@@ -52,24 +52,29 @@ command_errors! {
 
 impl Gated for SetNodeState {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, SetNodeStateError> {
-        let (map, node) = (edit.catalog().shard_map(), self.node);
+        let map = edit.catalog().shard_map();
+        let node = self.node;
         let current = find_node(&map, node)?;
         check_incarnation(current, self.incarnation)?;
+
         if current.state == self.state {
             return Ok(edit.recorded());
         }
         if current.state == NodeState::Lost {
             return Err(SetNodeStateError::Lost { node });
         }
+
         let is_last_with = |role| map.active_nodes(role).map(|active| active.id).eq([node]);
         let is_last = is_last_with(NodeRole::Metadata) || is_last_with(NodeRole::Storage);
         if is_last && self.state != NodeState::Lost && edit.catalog().feature_level() >= PLACEMENT_LEVEL {
             return Err(SetNodeStateError::LastActive { node });
         }
+
         let observing = map.group(GroupId::METADATA).and_then(|group| group.replica_on(node));
         if self.state.keeps_replicas() && observing.is_none_or(|own| own.state == ReplicaState::Leaving) {
             return Err(SetNodeStateError::TooLate { node });
         }
+
         edit.put_node(Node { state: self.state, ..current.clone() });
         Ok(edit.recorded())
     }

@@ -47,6 +47,7 @@ impl Gated for SetPolicy {
         if row.recent.contains(&request) {
             return Ok(edit.recorded());
         }
+
         check_not_deleting(&stream.stream)?;
         if let Some(id) = consumer.filter(|id| stream.consumer_rows().ids().all(|own| own != *id)) {
             return Err(SetPolicyError::NoConsumer { id });
@@ -55,6 +56,7 @@ impl Gated for SetPolicy {
             let number = |bytes: usize| u32::try_from(bytes).expect("an encoded string has a 16-bit length");
             return Err(SetPolicyError::Size { bytes: number(text.len()), limit: number(POLICY_BYTES_MAX) });
         }
+
         row.policy = Some(ResourcePolicy { id: edit.next_version(), text });
         row.record(request);
         edit.replace_stream(&stream, stream.with_policies(policies));

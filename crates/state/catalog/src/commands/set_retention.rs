@@ -93,12 +93,13 @@ impl SetRetention {
 
 impl Gated for SetRetention {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, SetRetentionError> {
-        let (uid, catalog) = (self.uid, edit.catalog());
-        let map = find_stream(catalog, uid)?;
+        let catalog = edit.catalog();
+        let map = find_stream(catalog, self.uid)?;
         let stream = &map.stream;
         if stream.retention_changes.calls.contains(&self.request) {
             return Ok(edit.recorded());
         }
+
         self.validate(stream, catalog.feature_level())?;
         if self.retention == stream.retention {
             // Record the call even if it changes nothing, so that a late retry cannot undo a newer call.
@@ -109,6 +110,7 @@ impl Gated for SetRetention {
             }
             return Ok(edit.recorded());
         }
+
         // The reported period is a guarantee. Report an increase only once every group has applied it, and a decrease
         // at once.
         let after = Stream {

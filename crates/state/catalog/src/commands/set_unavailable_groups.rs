@@ -52,11 +52,13 @@ fn relocate(edit: &mut Edit<'_>, stream: &StreamMap) {
     let stranded: Vec<&mut Shard> = shards.iter_mut().filter(|shard| !catalog.map.is_available(shard.group)).collect();
     let count = u32::try_from(stranded.len()).expect("shard ids have 31 bits");
     let targets = place_stream(catalog, count, stream.stream.retention, stream.stream.limits);
+
     // The old groups may have created the shards before they lost their majority.
     let mut left = BTreeSet::new();
     for (shard, target) in stranded.into_iter().zip(targets) {
         left.insert(std::mem::replace(&mut shard.group, target));
     }
+
     let moved = match stream.round() {
         // The new id rejects a `SealParents` from a controller that has created the children in their old groups.
         Some(round) => stream.with_round(Some(Round { id: edit.next_version(), children: shards, ..**round })),

@@ -142,12 +142,14 @@ impl Gated for CommitSplit {
         let map = edit.catalog().shard_map();
         let split = awaiting_verdict(&map, self.child, self.recovered_in)?;
         require(!split.child.replicas.is_empty(), split.parent, "all replicas of the new group are lost")?;
+
         edit.put_group(split.child.clone());
         if split.recovered_in > 0 {
             // The child has lost the same nodes as its parent.
             let recovery = halted_recovery(edit, &split.child, split.recovered_in);
             edit.put_group_recovery(self.child, recovery);
         }
+
         let uids: BTreeSet<StreamUid> = split.shards.iter().map(|(uid, _)| *uid).collect();
         for uid in uids {
             match map.stream(uid).filter(|stream| stream.stream.status != StreamStatus::Deleting) {
@@ -156,6 +158,7 @@ impl Gated for CommitSplit {
                 None => edit.change_pending_drop(uid, |groups| groups.extend([self.child])),
             }
         }
+
         edit.change_groups(|changes| {
             changes.splits.remove(&split.parent);
             changes.cancelled.remove(&split.parent);

@@ -53,12 +53,13 @@ command_errors! {
 
 impl Gated for StartStreamEncryption {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, StartStreamEncryptionError> {
-        let (uid, level) = (self.uid, edit.catalog().feature_level());
-        let stream = find_stream(edit.catalog(), uid)?;
+        let level = edit.catalog().feature_level();
+        let stream = find_stream(edit.catalog(), self.uid)?;
         let mut encryption = stream.encryption().clone();
         if encryption.setting.recent.contains(&self.request) {
             return Ok(edit.recorded());
         }
+
         check_stream_active(&stream.stream)?;
         if let Some(until) = encryption.setting.blocked_until(self.now, level) {
             return Err(StartStreamEncryptionError::TooOften { until });
@@ -66,12 +67,14 @@ impl Gated for StartStreamEncryption {
         if encryption.keys.len() >= DATA_KEYS_MAX as usize {
             return Err(StartStreamEncryptionError::KeyLimit { limit: DATA_KEYS_MAX });
         }
+
         let mut header = stream.stream.clone();
         if encryption.setting.active_key.is_none() && level >= ENCRYPTION_FENCE_LEVEL {
             header.status = StreamStatus::Updating;
             header.retention_changes.last = edit.next_version();
             header.retention_changes.pending = Some(header.retention);
         }
+
         let key = encryption.add(self.wrapped, self.now);
         encryption.setting.switch(Some(ActiveKey { key, master: self.master }), self.now, level);
         encryption.setting.record(self.request);

@@ -92,18 +92,21 @@ pub(crate) fn children(
 ) -> Result<Vec<Shard>, StepsError> {
     check_known(stream, steps)?;
     let parents = distinct_parents(stream, steps)?;
+
     let mut ranges = Vec::new();
     for step in steps {
         ranges.extend(ranges_of(stream, step)?);
     }
     let count = u32::try_from(ranges.len()).expect("two for each open shard at most");
     check_limits(stream, &parents, count, open_max)?;
+
     // All children get one creation second, which is higher than every parent's (I3).
     let latest = parents.iter().filter_map(|id| stream.shard(*id)).map(|parent| parent.created_s).max();
     let created_s = latest.map_or(0, |latest| latest + 1).max(now.as_secs());
     if created_s > CREATED_SECONDS_MAX {
         return Err(StepsError::Time { created_s });
     }
+
     let groups = place_children(catalog, stream, &parents, count);
     let children = (stream.stream.next_shard.0..).map(ShardId).zip(ranges.into_iter().zip(groups));
     let children = children.map(|(id, ((range, parents), group))| Shard {
@@ -145,10 +148,12 @@ fn ranges_of(stream: &StreamMap, step: &ReshardStep) -> Result<Vec<(HashKeyRange
     match *step {
         ReshardStep::Split { parent, at } => {
             let whole = range(parent)?;
-            let (start, end) = (whole.start(), whole.end());
+            let start = whole.start();
+            let end = whole.end();
             if at.0 <= start.0.saturating_add(1) || at >= end {
                 return Err(StepsError::HashKey { shard: parent, start, end, at });
             }
+
             let halves = [(start, HashKey(at.0 - 1)), (at, end)];
             let parents = Parents::Split { parent };
             let halves = halves.map(|(start, end)| HashKeyRange::new(start, end).expect("split between its ends"));

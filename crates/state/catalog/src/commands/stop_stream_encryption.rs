@@ -37,13 +37,14 @@ command_errors! {
 
 impl Gated for StopStreamEncryption {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, StopStreamEncryptionError> {
-        let (uid, level) = (self.uid, edit.catalog().feature_level());
-        let stream = find_stream(edit.catalog(), uid)?;
+        let level = edit.catalog().feature_level();
+        let stream = find_stream(edit.catalog(), self.uid)?;
         let mut encryption = stream.encryption().clone();
         let setting = &mut encryption.setting;
         if setting.recent.contains(&self.request) {
             return Ok(edit.recorded());
         }
+
         check_stream_active(&stream.stream)?;
         if setting.active_key.is_some() {
             if let Some(until) = setting.blocked_until(self.now, level) {
@@ -51,6 +52,7 @@ impl Gated for StopStreamEncryption {
             }
             setting.switch(None, self.now, level);
         }
+
         setting.record(self.request);
         edit.replace_stream(&stream, stream.with_encryption(encryption));
         Ok(edit.recorded())

@@ -65,6 +65,7 @@ impl Gated for TagConsumer {
         if consumers.previous_outcome(request).is_some() {
             return Ok(edit.recorded());
         }
+
         check_not_deleting(&stream.stream)?;
         let named = consumers.by_name.get_mut(&name).filter(|consumer| consumer.id == id);
         let consumer = named.ok_or(TagConsumerError::NoConsumer { id })?;
@@ -72,6 +73,7 @@ impl Gated for TagConsumer {
         if let Some((requested, limit)) = too_many(&consumer.tags) {
             return Err(TagConsumerError::TagLimit { requested, limit });
         }
+
         let changed = ConsumerChanged { version: edit.next_version(), created: consumer.created };
         consumers.record(request, changed);
         edit.replace_stream(&stream, stream.with_consumers(consumers));

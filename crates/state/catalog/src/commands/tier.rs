@@ -186,13 +186,15 @@ impl Gated for BorrowTier {
         if catalog.map.tier().is_none() {
             return Err(invalid("the cluster has no tier"));
         }
+
         let folder = |(cluster, stream)| TierFolder {
             cluster: Some(cluster).filter(|id| !catalog.is_of(*id)),
             stream,
             shard: None,
         };
         let folders: BTreeSet<TierFolder> = self.sources.into_iter().map(folder).collect();
-        // Each of two streams would delete the objects of the other.
+
+        // Two streams must not share a folder, because each would delete the objects of the other.
         let is_used = |folder: &&TierFolder| {
             let mut others = catalog.map.tier_sources.iter().filter(|(uid, _)| **uid != self.uid);
             (folder.cluster.is_none() && catalog.map.stream(folder.stream).is_some())
@@ -201,6 +203,7 @@ impl Gated for BorrowTier {
         if let Some(folder) = folders.iter().find(is_used) {
             return Err(invalid(format!("another stream uses the objects of stream {} in the tier", folder.stream)));
         }
+
         let is_needed = |folder: &TierFolder| {
             folders.contains(&TierFolder { shard: None, ..*folder })
                 && folder.shard.is_none_or(|shard| map.shard(shard).is_some())
@@ -208,6 +211,7 @@ impl Gated for BorrowTier {
         let needed: Vec<TierFolder> = catalog.map.tier_garbage().keys().copied().filter(is_needed).collect();
         needed.into_iter().for_each(|folder| edit.remove_tier_garbage(folder));
         edit.put_tier_sources(self.uid, folders);
+
         if map.stream.tiering == Tiering::Never {
             edit.replace_stream(&map, map.with_stream(Stream { tiering: Tiering::Stopped, ..map.stream.clone() }));
         }

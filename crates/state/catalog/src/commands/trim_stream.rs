@@ -36,10 +36,12 @@ impl Gated for TrimStream {
         if map.stream.is_protected {
             return Err(TrimStreamError::Protected { uid: self.uid });
         }
+
         let mut stream = map.stream.clone();
         stream.cuts.extend(self.cuts.into_iter().filter(|(shard, cut)| cut.counter >= map.stream.kept_from(*shard)));
         stream.cuts.retain(|shard, _| map.shard(*shard).is_some());
         edit.replace_stream(&map, map.with_stream(stream));
+
         // Any node may once have had a replica. Even without a cut, it may still hold expired records.
         let nodes: Vec<NodeId> = edit.catalog().map.nodes().map(|node| node.id).collect();
         let version = edit.next_version();

@@ -46,6 +46,7 @@ impl Gated for UpdateAccountSettings {
         if account.calls.contains(&self.request) {
             return Ok(edit.recorded());
         }
+
         let running = account.commitment.filter(|commitment| commitment.is_in_force(self.now));
         let commitment = match (running, self.commitment) {
             (Some(running), CommitmentChange::Begin) => Some(Commitment { ends: None, ..running }),
@@ -56,6 +57,7 @@ impl Gated for UpdateAccountSettings {
             }
             (None, CommitmentChange::End) => account.commitment,
         };
+
         edit.put_account(Account { commitment, calls: with_recent_call(&account.calls, self.request), ..account });
         Ok(edit.recorded())
     }

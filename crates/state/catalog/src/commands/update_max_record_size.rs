@@ -43,13 +43,16 @@ command_errors! {
 
 impl Gated for UpdateMaxRecordSize {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, UpdateMaxRecordSizeError> {
-        let (uid, max_record_bytes, catalog) = (self.uid, self.max_record_bytes, edit.catalog());
-        let map = find_stream(catalog, uid)?;
+        let max_record_bytes = self.max_record_bytes;
+        let catalog = edit.catalog();
+        let map = find_stream(catalog, self.uid)?;
         let stream = &map.stream;
         if stream.setting_calls.contains(&self.request) {
             return Ok(edit.recorded());
         }
-        let (min, max) = (RECORD_BYTES_DEFAULT, RECORD_BYTES_MAX);
+
+        let min = RECORD_BYTES_DEFAULT;
+        let max = RECORD_BYTES_MAX;
         if !(min..=max).contains(&max_record_bytes) {
             return Err(UpdateMaxRecordSizeError::Bounds { min, max });
         }
@@ -57,6 +60,7 @@ impl Gated for UpdateMaxRecordSize {
         if max_record_bytes == stream.max_record_bytes && catalog.feature_level() < CALLS_LEVEL {
             return Ok(edit.recorded());
         }
+
         // Record the call even if it changes nothing, so that a late retry cannot undo a newer call.
         let setting_calls = with_recent_call(&stream.setting_calls, self.request);
         let after = Stream { max_record_bytes, setting_calls, ..stream.clone() };

@@ -99,7 +99,9 @@ impl UpdateShardCount {
         rules: ScalingRules,
     ) -> Result<(), UpdateShardCountError> {
         check_stream_active(&stream.stream)?;
-        let (current, target) = (stream.open_count(), self.target.get());
+
+        let current = stream.open_count();
+        let target = self.target.get();
         if target == current {
             return Err(UpdateShardCountError::Same { current });
         }
@@ -112,15 +114,19 @@ impl UpdateShardCount {
         if !rules.may_shrink(current, target) {
             return Err(UpdateShardCountError::Shrinking { current, target });
         }
-        let (of_account, limit) = (catalog.open_shard_count(stream.stream.account), self.shard_limit);
+
+        let of_account = catalog.open_shard_count(stream.stream.account);
+        let limit = self.shard_limit;
         let requested = target.saturating_sub(current);
         if requested > 0 && of_account.saturating_add(requested) > limit {
             return Err(UpdateShardCountError::ShardLimit { current: of_account, limit, requested });
         }
+
         if catalog.feature_level() >= WHOLE_CALLS_LEVEL {
             let children = scaling_children(stream.open_shards(), self.target);
             check_kept(stream, children).map_err(|reason| UpdateShardCountError::Steps { reason })?;
         }
+
         let per_day = usize::try_from(rules.calls_per_day).expect("usize has 32 bits at least");
         match blocked_until(&history.scaled, per_day, self.now, catalog.feature_level()) {
             Some(until) => Err(UpdateShardCountError::TooOften { until }),
@@ -130,18 +136,21 @@ impl UpdateShardCount {
 
     /// Starts the scaling if `rules` allow it.
     pub(super) fn begin(self, edit: &mut Edit<'_>, rules: ScalingRules) -> Result<ReshardBegun, UpdateShardCountError> {
-        let (uid, catalog) = (self.uid, edit.catalog());
-        let stream = find_stream(catalog, uid)?;
+        let catalog = edit.catalog();
+        let stream = find_stream(catalog, self.uid)?;
         let mut history = stream.history().cloned().unwrap_or_default();
         if let Some(begun) = history.previous_outcome(self.request) {
             return Ok(begun);
         }
+
         self.validate(catalog, &stream, &history, rules)?;
-        let (before, after) = (stream.open_count(), self.target.get());
+        let before = stream.open_count();
+        let after = self.target.get();
         let begun = ReshardBegun { version: edit.next_version(), before, after };
         history.scaling = Some(Scaling { request: self.request, target: after });
         history.record(self.request, begun);
         history.record_scaling(self.now, catalog.feature_level());
+
         let updating = stream.with_stream(Stream { status: StreamStatus::Updating, ..stream.stream.clone() });
         edit.replace_stream(&stream, updating.with_history(Some(history)));
         Ok(begun)

@@ -67,21 +67,26 @@ command_errors! {
 
 impl Gated for UpdateStreamMode {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, UpdateStreamModeError> {
-        let (uid, mode, catalog) = (self.uid, self.mode, edit.catalog());
+        let uid = self.uid;
+        let mode = self.mode;
+        let catalog = edit.catalog();
         let map = find_stream(catalog, uid)?;
         let mut capacity = map.capacity().cloned().unwrap_or_default();
         if capacity.calls.contains(&self.request) {
             return Ok(edit.recorded());
         }
+
         check_stream_active(&map.stream)?;
         if self.warm_mibps.is_some_and(|warm| warm > ON_DEMAND_SHARDS_MAX) {
             return Err(UpdateStreamModeError::WarmThroughput { max: ON_DEMAND_SHARDS_MAX });
         }
+
         if mode != capacity.mode {
             if let Some(attachment) = map.all_attachments().next() {
                 return Err(UpdateStreamModeError::Attached { name: attachment.name.clone() });
             }
-            let (current, limit) = (catalog.map.on_demand_count(map.stream.account), self.stream_limit);
+            let current = catalog.map.on_demand_count(map.stream.account);
+            let limit = self.stream_limit;
             if mode == StreamMode::OnDemand && current >= limit {
                 return Err(UpdateStreamModeError::StreamLimit { current, limit });
             }
@@ -93,9 +98,11 @@ impl Gated for UpdateStreamMode {
             if let Some(until) = blocked_until(&capacity.changed, per_day, self.now, level) {
                 return Err(UpdateStreamModeError::TooOften { until });
             }
+
             capacity.mode = mode;
             capacity.remember_change(self.now, level);
         }
+
         capacity.warm_mibps = match mode {
             StreamMode::OnDemand => self.warm_mibps.unwrap_or(capacity.warm_mibps),
             StreamMode::Provisioned => 0,

@@ -41,12 +41,14 @@ command_errors! {
 
 impl Gated for UpdateWarmThroughput {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, UpdateWarmThroughputError> {
-        let (uid, warm_mibps, catalog) = (self.uid, self.warm_mibps, edit.catalog());
-        let map = find_stream(catalog, uid)?;
+        let warm_mibps = self.warm_mibps;
+        let catalog = edit.catalog();
+        let map = find_stream(catalog, self.uid)?;
         let mut capacity = map.capacity().cloned().unwrap_or_default();
         if capacity.calls.contains(&self.request) {
             return Ok(edit.recorded());
         }
+
         let mode = capacity.mode;
         // Allow it while the controllers are scaling the stream.
         check_stream_serving(&map.stream)?;
@@ -56,6 +58,7 @@ impl Gated for UpdateWarmThroughput {
         if warm_mibps > ON_DEMAND_SHARDS_MAX {
             return Err(UpdateWarmThroughputError::WarmThroughput { max: ON_DEMAND_SHARDS_MAX });
         }
+
         capacity.warm_mibps = warm_mibps;
         // Record the call even if it changes nothing, so that a late retry cannot undo a newer call.
         capacity.remember_call(self.request);
