@@ -150,16 +150,21 @@ impl Survey<'_> {
                 steps.push(step);
             }
         }
+
         steps.extend(self.zone_steps());
         steps.extend(self.shedding_steps());
-        // Counts are exact and such replicas are small, so they need neither a margin nor rounds.
+
+        // A lightly loaded cluster is balanced by replica counts. These are exact and the replicas are small, so this
+        // needs neither a margin nor rounds.
         let balances_counts = self.usage.is_light() && !map.is_balancing_paused() && !expects_nodes;
         if balances_counts {
             let mut shifts = self.even_layout(0);
             steps.extend(self.begin_moves(&mut shifts, &BTreeMap::new()));
         }
+
         steps.extend(self.stopped_gateways());
         steps.extend(self.removable_nodes().map(|node| Step::RemoveNode { node }));
+
         if steps.is_empty() && balances_counts {
             steps = self.new_groups();
         }

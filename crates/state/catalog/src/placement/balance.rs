@@ -56,6 +56,7 @@ impl<'a> Survey<'a> {
         };
         let mut senders: BTreeSet<&NodeId> =
             self.map.groups().filter(is_copying).filter_map(|group| leaders.get(&group.id)).collect();
+
         let mut steps = Vec::new();
         shifts.retain(|&Shift { group, from, to }| {
             let Some(row) = self.map.group(group) else { return false };
@@ -63,6 +64,7 @@ impl<'a> Survey<'a> {
             if is_sending || self.is_in_motion(row) || self.is_busy(to) && !self.is_down(to) {
                 return true;
             }
+
             if let Some(replica) = row.replica_on(from)
                 && self.is_movable(row)
                 && self.may_move(row, from, to)
@@ -84,11 +86,13 @@ impl<'a> Survey<'a> {
         let kept = self.kept(group);
         let spread = self.spread(&kept);
         let most = spread.values().copied().max().filter(|most| *most > 1)?;
-        let (mut candidates, free) = (self.better_zone_nodes(group), self.free_for(group));
+        let mut candidates = self.better_zone_nodes(group);
+        let free = self.free_for(group);
         candidates.retain(|node| free.contains(node) && !self.overflows(*node, group.id));
         if candidates.is_empty() {
             return None;
         }
+
         let crowded =
             kept.iter().filter(|member| replicas_in_domain(&spread, self.failure_domain(member.node)) == most);
         let from = crowded.max_by_key(|member| (self.load(member.node), member.id))?;

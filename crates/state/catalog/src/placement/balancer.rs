@@ -97,24 +97,28 @@ impl Balancer {
             self.phase = Phase::Waiting(now.monotonic + self.join_pause(map, usage));
         }
         self.nodes = Some(nodes);
+
         let expects_nodes = matches!(self.phase, Phase::Waiting(until) if now.monotonic < until);
         let mut steps = survey.steps(expects_nodes);
         let retiring = self.surplus.observe(survey.surplus_groups(), self.options.thresholds.lasting, now.monotonic);
         if expects_nodes || map.is_balancing_paused() {
             return steps;
         }
+
         if usage.is_light() {
             self.rest();
         } else if survey.is_measured() {
             steps.extend(self.advance(&mut survey, leaders, now));
         }
+
         if steps.is_empty() {
             steps.extend(retiring.into_iter().map(|group| Step::RetireGroup { group }));
         }
         steps
     }
 
-    /// How long to wait for more nodes, and for the zone of the last one. The less there is to move twice, the shorter.
+    /// How long to wait for more nodes to join, and for the last one to report its zone. The wait avoids moving data
+    /// twice, so it is shorter in a cluster with less data.
     fn join_pause(&self, map: &ShardMap, usage: &Usage) -> Duration {
         if map.streams().next().is_none() {
             return Duration::ZERO;
@@ -175,6 +179,7 @@ impl Survey<'_> {
         let parents = self.map.splits().filter_map(|split| self.map.group(split.parent));
         let running = parents.filter(|group| self.has_quorum(group, None));
         let mut busy: BTreeSet<NodeId> = running.flat_map(Group::members).map(|member| member.node).collect();
+
         let mut awaits_retry = false;
         let mut steps = Vec::new();
         for group in wanted.into_iter().filter(|group| self.has_space_to_split(group)) {
@@ -186,6 +191,7 @@ impl Survey<'_> {
                 steps.push(Step::SplitGroup { group: group.id });
             }
         }
+
         (awaits_retry || !busy.is_empty()).then_some(steps)
     }
 

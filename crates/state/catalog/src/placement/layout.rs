@@ -67,6 +67,7 @@ impl<'a> Layout<'a> {
     fn new(survey: &'a Survey<'a>, margin_percent: i64) -> Self {
         let holder = |id: NodeId| Holder { id, load: survey.load(id), held: Vec::new() };
         let mut nodes: Vec<Holder> = survey.free_nodes(NodeRole::Storage).map(|node| holder(node.id)).collect();
+
         let mut groups = Vec::new();
         for row in survey.movable_groups() {
             let before: Vec<NodeId> = row.members().map(|member| member.node).collect();
@@ -75,6 +76,7 @@ impl<'a> Layout<'a> {
                     nodes[index].held.push(groups.len());
                 }
             }
+
             let load = survey.replica_load(row.id);
             let copy_cost = load.weight.copy_cost(margin_percent);
             groups.push(Movable { row, load, copy_cost, after: before.clone(), before });
@@ -82,7 +84,7 @@ impl<'a> Layout<'a> {
         Layout { survey, nodes, groups }
     }
 
-    /// Relieves the heaviest node again and again, and skips those that cannot be relieved. Returns whether any was.
+    /// Repeatedly moves load off the heaviest node that can be relieved. Returns whether anything moved.
     fn relieve_nodes(&mut self, may_swap: bool) -> bool {
         let mut open: BTreeSet<usize> = (0..self.nodes.len()).collect();
         let mut has_changed = false;
@@ -102,7 +104,7 @@ impl<'a> Layout<'a> {
         has_changed
     }
 
-    /// The exchange with the highest profit, if any has one. Of equal ones, that which best evens out the shards.
+    /// The exchange with the highest positive profit. Ties go to the one that best evens out the shard counts.
     fn best_exchange(&self, from: usize, may_swap: bool) -> Option<Exchange> {
         let source = &self.nodes[from];
         let mut best = None;
@@ -116,6 +118,7 @@ impl<'a> Layout<'a> {
                     let shifted = taken.map_or(given.load.weight, |taken| given.load.weight - taken.load.weight);
                     let cost = given.cost(source, target) + taken.map_or(0, |taken| taken.cost(target, source));
                     let profit = shifted.dot(gap - shifted) - cost;
+
                     let shards_left = source.load.shards - given.load.shards;
                     let shards_max = shards_left.max(target.load.shards + given.load.shards);
                     let rank = (profit, Reverse(shards_max), Reverse(target.load.shards));
@@ -159,9 +162,11 @@ impl<'a> Layout<'a> {
             let own = these.iter().filter(|node| !those.contains(node));
             own.map(|node| (self.survey.failure_domain(*node), *node)).collect()
         };
+
         let mut left = only_in(&group.before, &group.after);
         let mut gained = only_in(&group.after, &group.before);
         left.sort_by_key(|(domain, _)| gained.iter().all(|(other, _)| other != domain));
+
         let pair = |(domain, from)| {
             let index = gained.iter().position(|(other, _)| *other == domain).unwrap_or(0);
             Shift { group: group.row.id, from, to: gained.remove(index).1 }

@@ -56,6 +56,7 @@ impl LeaderBalancer {
         if usage.is_none() || map.is_balancing_paused() {
             return assignment.moves();
         }
+
         let mut candidates: BTreeSet<ReplicaId> = assignment.candidates().collect();
         let known = self.candidates.take().unwrap_or_else(|| candidates.clone());
         let has_lasted = !self.uneven.observe(assignment.uneven_nodes(), self.lasting, now).is_empty();
@@ -64,11 +65,13 @@ impl LeaderBalancer {
         if has_lasted || has_failed || !candidates.is_subset(&known) {
             self.balances_until = now + BALANCING_TIME;
         }
+
         // A group lacks a leader during a transfer, and its return must not start the next one.
         let leaderless = map.groups().filter(|group| !leaders.contains_key(&group.id));
         let unseen = leaderless.flat_map(|group| group.members()).map(|member| member.id);
         candidates.extend(unseen.filter(|replica| known.contains(replica)));
         self.candidates = Some(candidates);
+
         if now < self.balances_until {
             assignment.balance_traffic();
             self.requested.extend(assignment.moves().iter().map(|step| (step.group, leaders[&step.group])));

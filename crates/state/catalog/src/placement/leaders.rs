@@ -138,9 +138,11 @@ impl<'a> LeaderAssignment<'a> {
             coordination_group: map.coordination_group(),
             large_streams: BTreeMap::new(),
         };
+
         for (&id, &leader) in leaders {
             let Some(group) = map.group(id) else { continue };
             let successors = assignment.successors(group, faults);
+
             // A new leader would cancel a split, and a replica that is being replaced would soon hand over again.
             let is_target = |member: &&&Replica| {
                 map.split_of(id).is_none() && group.replacement.is_none_or(|moved| moved.old != member.id)
@@ -150,6 +152,7 @@ impl<'a> LeaderAssignment<'a> {
             assignment.groups.insert(id, Leadership { before: leader, after: leader, traffic, successors, targets });
             assignment.assign(id, leader);
         }
+
         assignment.evacuate();
         assignment
     }
@@ -256,9 +259,11 @@ impl<'a> LeaderAssignment<'a> {
             let at = chain.last().map_or(from, |(_, node)| *node);
             let received = chain.last().map_or(0, |(group, _)| self.weight(*group, measure));
             let given = chain.first().map_or(0, |(group, _)| self.weight(*group, measure));
-            // A node on the way must pass on what takes it above the limit, or as much as it received.
+
+            // An intermediate node must pass on its load above the limit, but need not pass on more than it received.
             let excess = self.load(at, measure) + received - limit;
             let due = if chain.is_empty() { excess } else { excess.min(received) };
+
             let mut ends = Vec::new();
             for &group in self.nodes[&at].groups.iter().filter(|group| self.weight(**group, measure) >= due) {
                 let weight = self.weight(group, measure);
@@ -275,6 +280,7 @@ impl<'a> LeaderAssignment<'a> {
                     }
                 }
             }
+
             if let Some((.., group, to)) = ends.into_iter().min() {
                 return Some([&chain[..], &[(group, to)]].concat());
             }

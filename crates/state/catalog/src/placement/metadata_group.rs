@@ -52,17 +52,23 @@ impl<'a> Survey<'a> {
         if !self.has_quorum(group, None) {
             return None;
         }
-        let (kept, departing, free) = (self.kept(group), self.departing(group), self.promotable(group));
+
+        let kept = self.kept(group);
+        let departing = self.departing(group);
+        let free = self.promotable(group);
         let count =
             MemberCounts { most: self.voters_wanted, kept: kept.len(), departing: departing.len(), free: free.len() };
+
         let working = self.working(&kept);
         let has_replacement = kept.len() == self.voters_wanted && working.len() < kept.len() && !free.is_empty();
         if kept.len() < count.wanted() || has_replacement {
             return self.promotion(group, &working, &free);
         }
+
         if let Some(voter) = self.surplus_voter(group, &kept) {
             return Some(Step::DemoteReplica { replica: voter.id });
         }
+
         let observers = group.replicas.iter().filter(|replica| replica.state == ReplicaState::Observer);
         let observers = observers.filter(|observer| !self.stays(observer.node));
         let removable_members = self.removable_members(group, &count).into_iter();
@@ -72,6 +78,7 @@ impl<'a> Survey<'a> {
             // Once the new voter has joined, one in the fullest zone is the surplus.
             return self.promotion(group, &working, &self.better_zone_nodes(group));
         };
+
         if self.stays(gone.node) {
             return Some(Step::DemoteReplica { replica: gone.id });
         }

@@ -93,9 +93,11 @@ impl Survey<'_> {
         {
             return Vec::new();
         }
+
         let mut nodes: Vec<NodeId> = self.free_nodes(NodeRole::Storage).map(|node| node.id).collect();
         nodes.sort_by_cached_key(|node| (self.is_short(*node, 0), self.load(*node), *node));
         nodes.truncate(count.min(nodes.len() / new_group_size(self.map, &self.options)));
+
         let known = u32::try_from(self.map.data_groups().count()).expect("group ids are 32 bits wide");
         nodes.into_iter().zip(known..).map(|(node, known)| Step::CreateGroup { node, known }).collect()
     }
@@ -106,8 +108,10 @@ impl Survey<'_> {
         let wanted = groups_for(nodes, self.options.groups_per_node).max(self.options.groups_min as usize);
         let working = || young_groups(self.map).filter(|group| self.map.is_available(group.id));
         let surplus = if has_splits(self.map) { working().count().saturating_sub(wanted) } else { 0 };
+
         let groups: Vec<GroupId> = working().map(|group| group.id).collect();
         let may_retire = |group: &GroupId| self.map.may_retire(*group);
+
         let size = new_group_size(self.map, &self.options);
         let has_successor = working().any(|group| group.members().count() >= size);
         let aged = self.map.aged_groups.iter().copied().filter(|group| has_successor && may_retire(group));

@@ -45,7 +45,10 @@ impl<'a> Survey<'a> {
         if !self.has_quorum(group, None) {
             return None;
         }
-        let (kept, departing, free) = (self.kept(group), self.departing(group), self.free_for(group));
+
+        let kept = self.kept(group);
+        let departing = self.departing(group);
+        let free = self.free_for(group);
         // The node of a fallback becomes free after the first copy.
         let fallback = self.map.fallback(id);
         let active = self.map.active_nodes(NodeRole::Storage);
@@ -56,10 +59,12 @@ impl<'a> Survey<'a> {
             departing: departing.len(),
             free: free.len() + free_later,
         };
+
         let lacks_spare = free.iter().all(|node| self.overflows(*node, id));
         if let Some(step) = self.remove_corrupt(group, lacks_spare && kept.len() <= self.replicas_wanted) {
             return Some(step);
         }
+
         let working = self.working(&kept);
         if kept.len() >= count.wanted() {
             let departed = self.removable_members(group, &count).into_iter();
@@ -71,6 +76,7 @@ impl<'a> Survey<'a> {
                 return removal;
             }
         }
+
         // A node without the space is a last resort, for a group that lacks a member and whose old node stays away.
         let is_deleting = |replica: &Replica| {
             replica.state == ReplicaState::Retired && Some(replica) != fallback && self.is_healthy(replica.node)
@@ -78,6 +84,7 @@ impl<'a> Survey<'a> {
         let may_overflow = kept.len() < count.wanted() && !group.replicas.iter().any(is_deleting);
         let is_ready = |node: &NodeId| !self.is_busy(*node) && (may_overflow || !self.overflows(*node, id));
         let ready: Vec<NodeId> = free.into_iter().filter(is_ready).collect();
+
         let node = self.best(id, &self.spread(&working), &ready)?;
         self.will_receive(id, node);
         Some(Step::AddReplica { group: id, node })

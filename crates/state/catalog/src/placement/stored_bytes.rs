@@ -34,6 +34,7 @@ impl Survey<'_> {
         {
             return None;
         }
+
         let mut shifts = Vec::new();
         for group in self.movable_groups().filter(|group| self.usage.of(group.id).bytes > 0) {
             let targets = self.free_nodes(NodeRole::Storage).filter(|to| self.may_move(group, from, to.id));

@@ -98,6 +98,7 @@ impl<'a> Survey<'a> {
             joining: BTreeMap::new(),
             surplus: BTreeMap::new(),
         };
+
         let groups = || map.groups().filter(|group| group.id != GroupId::METADATA);
         for group in groups() {
             for replica in &group.replicas {
@@ -112,6 +113,7 @@ impl<'a> Survey<'a> {
                 }
             }
         }
+
         for group in groups() {
             if let Some(surplus) = survey.choose_surplus(group) {
                 survey.will_lose(group.id, surplus.node);
@@ -236,12 +238,13 @@ impl<'a> Survey<'a> {
         if nodes.is_empty() {
             return None;
         }
+
         let ranks = self.ring.get_or_init(|| Ring::new(self.map.nodes().map(|node| node.id))).ranks(group);
         let weight = self.replica_load(group).weight;
         let replicas_in_domain = |node: NodeId| spread.get(&self.failure_domain(node)).copied().unwrap_or(0);
         nodes.iter().copied().min_by_key(|node| {
-            let (overflows, is_short) =
-                (self.overflows(*node, group), self.is_short(*node, self.usage.of(group).bytes));
+            let overflows = self.overflows(*node, group);
+            let is_short = self.is_short(*node, self.usage.of(group).bytes);
             let load = self.load(*node);
             (overflows, replicas_in_domain(*node), is_short, weight.dot(load.weight), load, ranks.get(node).copied())
         })
@@ -265,6 +268,7 @@ impl<'a> Survey<'a> {
         if moved.is_none() && all.len() <= self.replicas_wanted {
             return None;
         }
+
         let spread = self.spread(&all);
         let replicas_in_domain = |replica: &Replica| spread[&self.failure_domain(replica.node)];
         let is_meant = |member: &&Replica| moved.is_none_or(|moved| moved.old == member.id);

@@ -139,9 +139,11 @@ pub fn busy_groups(map: &ShardMap, usage: &Usage) -> BTreeSet<GroupId> {
             *node_bytes.entry(member.node).or_default() += usage.of(group.id).bytes;
         }
     }
+
     let count = map.data_groups().count().max(1) as u64;
     let bytes_mean = map.data_groups().map(|group| usage.of(group.id).bytes).sum::<u64>() / count;
     let traffic_mean = map.data_groups().map(|group| usage.of(group.id).traffic).sum::<u64>() / count;
+
     let is_busy = |group: &&Group| {
         let was_busy = map.busy_groups().contains(&group.id);
         let (of_mean, of_disk) =

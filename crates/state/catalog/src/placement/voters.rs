@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 const OLDER_NODES_MIN: usize = 7;
 const LARGE_VOTERS: usize = 5;
 
-/// Five from five nodes on, unless that would give one zone a majority that three voters avoid.
+/// The number of the catalog's voters. A cluster with five metadata nodes gets at least five, unless one zone would
+/// then have a majority that it lacks with the configured number.
 pub(super) fn voters_wanted(map: &ShardMap, options: &PlacementOptions) -> usize {
     let least = group_size(options.metadata_voters);
     let staying = || map.nodes().filter(|node| node.state.keeps_replicas() && !node.roles.is_gateway_only());
@@ -20,10 +21,12 @@ pub(super) fn voters_wanted(map: &ShardMap, options: &PlacementOptions) -> usize
     if (has_older && staying().count() < OLDER_NODES_MIN) || !has_splits(map) {
         return least;
     }
+
     let mut domains: BTreeMap<_, usize> = BTreeMap::new();
     for node in staying().filter(|node| node.roles.has(NodeRole::Metadata)) {
         *domains.entry((&node.zone, node.zone.is_empty().then_some(node.id))).or_default() += 1;
     }
+
     let survives_zone =
         |voters: usize| domains.values().map(|nodes| (majority(voters) - 1).min(*nodes)).sum::<usize>() >= voters;
     let has_nodes = domains.values().sum::<usize>() >= LARGE_VOTERS;

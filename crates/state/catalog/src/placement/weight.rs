@@ -25,7 +25,8 @@ impl Weight {
         self.count * other.count + self.bytes * other.bytes + self.traffic * other.traffic
     }
 
-    /// The gain that justifies copying this replica: that of a gap of `margin_percent` of an even share.
+    /// The least gain that justifies copying this replica. It equals the gain from closing a gap of `margin_percent` of
+    /// an even share.
     pub fn copy_cost(self, margin_percent: i64) -> i64 {
         (self.bytes + self.traffic) * EVEN_SHARE * margin_percent / 100
     }

@@ -19,7 +19,8 @@ pub fn avoidable_zone_majorities(
     down: &BTreeSet<NodeId>,
 ) -> Vec<(GroupId, String)> {
     let down = down.iter().map(|node| (*node, Duration::ZERO)).collect();
-    let (usage, diagnosis) = (Usage::default(), Diagnosis::default());
+    let usage = Usage::default();
+    let diagnosis = Diagnosis::default();
     let survey = Survey::new(map, options, &down, &usage, &diagnosis);
     map.groups().filter_map(|group| Some((group.id, survey.avoidable_majority(group)?.to_owned()))).collect()
 }
