@@ -38,8 +38,10 @@ impl Catalog {
     ) -> Result<Bytes, UnknownCommand> {
         let changed_at = self.counters.changed_at;
         assert!(log_index > changed_at, "entry {log_index} applied to a catalog that entry {changed_at} changed");
+
         let (kind, fields) = command::open(command)?;
         let outcome = kind.handler()(self, log_index, fields, rows)?;
+
         if self.counters.changed_at == log_index && self.map.streams.len() <= CHECKED_STREAMS_MAX {
             debug_assert_eq!(self.check(), Ok(()), "after entry {log_index}");
         }

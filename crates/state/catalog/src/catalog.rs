@@ -123,12 +123,27 @@ impl Catalog {
             .floors
             .iter()
             .map(|((account, name), row)| (RowKey::CreatedFloor(*account, name.clone()).encode(), encode_value(row)));
+        let accounts = self.map.accounts().map(|row| (RowKey::Account(row.id).encode(), encode_value(row)));
+        let deleted =
+            self.map.deleted.iter().map(|(uid, row)| (RowKey::DeletedStream(*uid).encode(), encode_value(row)));
+
+        let before = cluster.chain(counters).chain(keys).chain(nodes).chain(groups).chain(floors);
+        let before = before.chain(self.stream_rows()).chain(accounts).chain(self.coordination_rows());
+        let before = before.chain(deleted).chain(self.busy_groups_row()).chain(self.restore_row());
+        let before = before.chain(self.last_backup_row()).chain(self.map.outage_rows()).chain(self.limited_nodes_row());
+        let before = before.chain(self.map.attachment_rows()).chain(self.map.group_changes_row());
+        before.chain(self.map.erasure_row()).chain(self.aged_groups_row()).chain(self.map.tier_rows())
+    }
+
+    /// The rows of the streams and their parts, in key order. Attachments sort later, and are not included.
+    fn stream_rows(&self) -> impl Iterator<Item = (Bytes, Bytes)> {
         let streams =
             self.map.streams().map(|row| (RowKey::Stream(row.stream.uid).encode(), encode_value(&row.stream)));
         let shards = self.map.streams().flat_map(|stream| {
             let uid = stream.stream.uid;
             stream.shards().iter().map(move |row| (RowKey::Shard(uid, row.id).encode(), encode_value(row)))
         });
+
         let histories = self.map.streams().filter_map(|stream| {
             let uid = stream.stream.uid;
             stream.history().map(|row| (RowKey::ReshardHistory(uid).encode(), encode_value(row)))
@@ -137,14 +152,17 @@ impl Catalog {
             let uid = stream.stream.uid;
             stream.round().map(|row| (RowKey::Round(uid).encode(), encode_value(&**row)))
         });
+
         let consumers = self.map.streams().flat_map(|stream| {
-            let (uid, consumers) = (stream.stream.uid, stream.consumers());
-            consumers.map(move |row| (RowKey::Consumer(uid, row.name.clone()).encode(), encode_value(row)))
+            let uid = stream.stream.uid;
+            stream.consumers().map(move |row| (RowKey::Consumer(uid, row.name.clone()).encode(), encode_value(row)))
         });
         let calls = self.map.streams().filter_map(|stream| {
-            let (uid, calls) = (stream.stream.uid, &stream.consumer_rows().calls);
+            let uid = stream.stream.uid;
+            let calls = &stream.consumer_rows().calls;
             (!calls.recent.is_empty()).then(|| (RowKey::ConsumerCalls(uid).encode(), encode_value(calls)))
         });
+
         let tags = self.map.streams().filter_map(|stream| {
             let uid = stream.stream.uid;
             stream.tagging().map(|row| (RowKey::Tagging(uid).encode(), encode_value(row)))
@@ -157,12 +175,15 @@ impl Catalog {
             let uid = stream.stream.uid;
             stream.monitoring().map(|row| (RowKey::Monitoring(uid).encode(), encode_value(row)))
         });
+
         let policies = self.map.streams().flat_map(|stream| {
-            let (uid, policies) = (stream.stream.uid, stream.policy_rows());
+            let uid = stream.stream.uid;
+            let policies = stream.policy_rows();
             policies.iter().map(move |(consumer, row)| (RowKey::Policy(uid, *consumer).encode(), encode_value(row)))
         });
         let settings = self.map.streams().filter_map(|stream| {
-            let (uid, setting) = (stream.stream.uid, &stream.encryption().setting);
+            let uid = stream.stream.uid;
+            let setting = &stream.encryption().setting;
             let is_set = *setting != EncryptionSetting::default();
             is_set.then(|| (RowKey::Encryption(uid).encode(), encode_value(setting)))
         });
@@ -170,17 +191,10 @@ impl Catalog {
             let uid = stream.stream.uid;
             stream.data_keys().map(move |row| (RowKey::DataKey(uid, row.id).encode(), encode_value(row)))
         });
-        let accounts = self.map.accounts().map(|row| (RowKey::Account(row.id).encode(), encode_value(row)));
-        let deleted =
-            self.map.deleted.iter().map(|(uid, row)| (RowKey::DeletedStream(*uid).encode(), encode_value(row)));
-        let before = cluster.chain(counters).chain(keys).chain(nodes).chain(groups).chain(floors);
-        let before = before.chain(streams).chain(shards).chain(histories).chain(rounds).chain(tags);
-        let before = before.chain(consumers).chain(calls).chain(policies).chain(settings).chain(data_keys);
-        let before = before.chain(capacities).chain(monitorings).chain(accounts).chain(self.coordination_rows());
-        let before = before.chain(deleted).chain(self.busy_groups_row()).chain(self.restore_row());
-        let before = before.chain(self.last_backup_row()).chain(self.map.outage_rows()).chain(self.limited_nodes_row());
-        let before = before.chain(self.map.attachment_rows()).chain(self.map.group_changes_row());
-        before.chain(self.map.erasure_row()).chain(self.aged_groups_row()).chain(self.map.tier_rows())
+
+        let rows = streams.chain(shards).chain(histories).chain(rounds).chain(tags);
+        let rows = rows.chain(consumers).chain(calls).chain(policies).chain(settings).chain(data_keys);
+        rows.chain(capacities).chain(monitorings)
     }
 
     fn coordination_rows(&self) -> impl Iterator<Item = (Bytes, Bytes)> {

@@ -372,7 +372,8 @@ impl Field for HashKeyRange {
     }
 
     fn read(input: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let (start, end) = (HashKey::read(input)?, HashKey::read(input)?);
+        let start = HashKey::read(input)?;
+        let end = HashKey::read(input)?;
         HashKeyRange::new(start, end).map_err(|_| DecodeError::Invalid { what: "hash key range" })
     }
 }
@@ -385,7 +386,8 @@ impl Field for ShardEpoch {
     }
 
     fn read(input: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let (created_s, shard) = (u64::read(input)?, ShardId::read(input)?);
+        let created_s = u64::read(input)?;
+        let shard = ShardId::read(input)?;
         if created_s >> 36 == 0 {
             Ok(ShardEpoch { created_s, shard })
         } else {
@@ -414,8 +416,10 @@ impl Field for SequenceNumber {
     }
 
     fn read(input: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let (created_s, shard) = (u64::read(input)?, ShardId::read(input)?);
-        let (counter, arrival_s) = (Counter::from_bits(u64::read(input)?), u64::read(input)?);
+        let created_s = u64::read(input)?;
+        let shard = ShardId::read(input)?;
+        let counter = Counter::from_bits(u64::read(input)?);
+        let arrival_s = u64::read(input)?;
         let Some(counter) = counter.filter(|_| created_s >> 36 == 0 && arrival_s >> 36 == 0) else {
             return Err(DecodeError::Invalid { what: "sequence number" });
         };

@@ -90,7 +90,7 @@ impl<'a> Edit<'a> {
         uid
     }
 
-    /// Passes over the ids and versions that lost entries may have assigned. Call it before any other change.
+    /// Skips the ids and versions that lost entries may have assigned. Call it before any other change.
     pub fn skip_ids(&mut self) {
         let counters = &mut self.catalog.counters;
         counters.next_node.0 += 100;
@@ -171,7 +171,8 @@ impl<'a> Edit<'a> {
         self.map().unwritten_group = Some(group);
     }
 
-    /// A change of any group can permit the first write, because the data groups may shrink.
+    /// Clears the mark of the unwritten group once it is replicated or gone. That depends on the sizes of the data
+    /// groups, so a change of any group can clear it.
     fn update_unwritten_group(&mut self) {
         let map = &self.catalog.map;
         if map.unwritten_group.is_some_and(|id| map.group(id).is_none() || map.is_replicated(id)) {
@@ -425,6 +426,7 @@ impl<'a> Edit<'a> {
         let uid = after.stream.uid;
         self.put(RowKey::Stream(uid), &after.stream);
         self.replace_shards(before, &after);
+
         if let Some(history) = after.history().filter(|history| before.history() != Some(*history)) {
             self.put(RowKey::ReshardHistory(uid), history);
         }
@@ -433,9 +435,11 @@ impl<'a> Edit<'a> {
             None if before.round().is_some() => self.delete(RowKey::Round(uid)),
             Some(_) | None => {}
         }
+
         self.replace_consumers(before, &after);
         self.replace_attachments(before, &after);
         self.replace_encryption(before, &after);
+
         if let Some(tagging) = after.tagging().filter(|tagging| before.tagging() != Some(*tagging)) {
             self.put(RowKey::Tagging(uid), tagging);
         }
@@ -446,6 +450,7 @@ impl<'a> Edit<'a> {
             self.put(RowKey::Monitoring(uid), monitoring);
         }
         self.replace_policies(before, &after);
+
         self.catalog.shard_counts.remove(before);
         self.catalog.shard_counts.add(&after);
         self.map().streams.put(Arc::new(after));
@@ -476,7 +481,9 @@ impl<'a> Edit<'a> {
     }
 
     fn replace_policies(&mut self, before: &StreamMap, after: &StreamMap) {
-        let (uid, old, new) = (after.stream.uid, before.policy_rows(), after.policy_rows());
+        let uid = after.stream.uid;
+        let old = before.policy_rows();
+        let new = after.policy_rows();
         for consumer in old.keys().filter(|consumer| !new.contains_key(*consumer)) {
             self.delete(RowKey::Policy(uid, *consumer));
         }
@@ -517,6 +524,7 @@ impl<'a> Edit<'a> {
         if gone.stream.tiering != Tiering::Never {
             self.abandon_tier_folders(uid, None);
         }
+
         for shard in gone.shards() {
             self.delete(RowKey::Shard(uid, shard.id));
         }
@@ -526,6 +534,7 @@ impl<'a> Edit<'a> {
         if gone.round().is_some() {
             self.delete(RowKey::Round(uid));
         }
+
         for consumer in gone.consumers() {
             self.delete(RowKey::Consumer(uid, consumer.name.clone()));
         }
@@ -535,6 +544,7 @@ impl<'a> Edit<'a> {
         if !gone.consumer_rows().calls.recent.is_empty() {
             self.delete(RowKey::ConsumerCalls(uid));
         }
+
         if gone.tagging().is_some() {
             self.delete(RowKey::Tagging(uid));
         }
@@ -547,12 +557,14 @@ impl<'a> Edit<'a> {
         for consumer in gone.policy_rows().keys() {
             self.delete(RowKey::Policy(uid, *consumer));
         }
+
         if gone.encryption().setting != EncryptionSetting::default() {
             self.delete(RowKey::Encryption(uid));
         }
         for key in gone.data_keys() {
             self.delete(RowKey::DataKey(uid, key.id));
         }
+
         self.catalog.shard_counts.remove(gone);
         self.map().streams.remove(uid);
     }
@@ -566,7 +578,8 @@ impl<'a> Edit<'a> {
             let version = self.next_version();
             self.catalog.counters.map_version = version;
             let map = Arc::make_mut(&mut self.catalog.map);
-            (map.version, map.next_node) = (version, self.catalog.counters.next_node);
+            map.version = version;
+            map.next_node = self.catalog.counters.next_node;
         }
         self.catalog.counters.changed_at = log_index;
         let value = encode_value(&self.catalog.counters);

@@ -79,7 +79,8 @@ impl Image {
         self
     }
 
-    /// Leaves out data keys. The result serves to check the others, and cannot be restored.
+    /// Drops the data keys that `is_kept` rejects. The result is only for checking the remaining keys, and cannot be
+    /// restored.
     pub fn retain_keys(&mut self, is_kept: impl Fn(DataKeyId) -> bool) {
         self.rows.retain(|(key, _)| !matches!(RowKey::decode(key), Ok(RowKey::DataKey(_, id)) if !is_kept(id)));
     }

@@ -76,7 +76,8 @@ impl CatalogRecovery {
 
 /// Short, because the disks keep filling meanwhile.
 const EXPIRY_PAUSE: Duration = Duration::from_secs(3600);
-/// The lost history may have taken two more. A restore of a backup skips three, and so stays above this.
+/// How far a recovery of the catalog raises the generation. The lost entries may have used the next two generations. A
+/// restore of a backup skips three, so its generation is higher still.
 const GENERATION_STEP: u64 = 3;
 /// More than a group logs on average between two restores, which includes the time of the second.
 const ENTRIES_PER_MILLI: u64 = 32;

@@ -54,7 +54,9 @@ impl RowValue for Restore {
         if version > 1 {
             return Restore::read(input);
         }
-        let (backup, generation, stage) = (Field::read(input)?, Field::read(input)?, Field::read(input)?);
+        let backup = Field::read(input)?;
+        let generation = Field::read(input)?;
+        let stage = Field::read(input)?;
         Ok(Restore { backup, generation, stage, streams: BTreeSet::new() })
     }
 }
@@ -86,7 +88,8 @@ impl Catalog {
         if self.map.pending_restore().is_none() {
             return self.shard_map();
         }
-        let (mut map, mut hidden) = (ShardMap::clone(&self.map), BTreeMap::new());
+        let mut map = ShardMap::clone(&self.map);
+        let mut hidden = BTreeMap::new();
         for stream in self.map.reserved_streams() {
             let header = &stream.stream;
             map.streams.remove(header.uid);

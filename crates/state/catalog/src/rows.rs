@@ -183,6 +183,7 @@ impl RowKey {
             132 => RowKey::TierSources(StreamUid::read(&mut input)?),
             _ => return Err(DecodeError::Invalid { what: "kind of catalog row" }),
         };
+
         input.end()?;
         Ok(key)
     }

@@ -250,7 +250,9 @@ impl StreamMap {
             .map(|(place, shard)| OpenShard { end: shard.range.end(), place })
             .collect();
         open.sort_unstable_by_key(|shard| shard.end);
-        let (shards, open, consumers) = (Arc::new(shards), Arc::new(open), Arc::default());
+        let shards = Arc::new(shards);
+        let open = Arc::new(open);
+        let consumers = Arc::default();
         StreamMap {
             stream,
             shards,
@@ -472,7 +474,7 @@ impl StreamMap {
         self.shards.len() + children < self.stream.next_shard.0 as usize
     }
 
-    /// Whether `id` is such a shard. Every later version of the stream agrees, because ids are never reused.
+    /// Whether the shard `id` once existed and has left the catalog. This is permanent, because ids are never reused.
     pub fn has_forgotten(&self, id: ShardId) -> bool {
         let is_child = |round: &Round| round.children.binary_search_by_key(&id, |child| child.id).is_ok();
         id < self.stream.next_shard && self.shard(id).is_none() && !self.round.as_deref().is_some_and(is_child)

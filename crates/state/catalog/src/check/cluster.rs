@@ -13,13 +13,17 @@ pub(super) fn check(catalog: &Catalog) -> Result<(), Violation> {
             format!("{} rows", catalog.rows().count())
         });
     };
-    let (versions, counters) = (catalog.map.version, &catalog.counters);
-    ensure(versions == counters.map_version, "the map has the counters' version", || {
-        format!("{versions} and {}", counters.map_version)
+
+    let version = catalog.map.version;
+    let counters = &catalog.counters;
+    ensure(version == counters.map_version, "the map has the counters' version", || {
+        format!("{version} and {}", counters.map_version)
     })?;
+
     let keys = catalog.token_keys.as_ref();
     ensure(keys.is_some(), "a bootstrapped cluster has a token key", || cluster.id.to_string())?;
     keys.map_or(Ok(()), token_keys)?;
+
     nodes(catalog, cluster.feature_level)?;
     groups(catalog)
 }
@@ -48,6 +52,7 @@ fn nodes(catalog: &Catalog, feature_level: u16) -> Result<(), Violation> {
             format!("node {} has {}, the cluster {feature_level}", node.id, node.feature_level)
         })?;
     }
+
     ensure(feature_level > 0 && !incarnations.is_empty(), "a cluster has a node and a feature level", || {
         format!("{} nodes, feature level {feature_level}", incarnations.len())
     })
@@ -63,6 +68,7 @@ fn groups(catalog: &Catalog) -> Result<(), Violation> {
         ensure(group.id < counters.next_group, "group ids are below their counter", || {
             format!("{} of {}", group.id, counters.next_group)
         })?;
+
         let needs_member = catalog.map.group(group.id).is_some();
         ensure(!needs_member || group.members().next().is_some(), "a group has a member", || {
             format!("group {}", group.id)
@@ -71,6 +77,7 @@ fn groups(catalog: &Catalog) -> Result<(), Violation> {
         ensure(changing.len() <= 1, "at most one replica of a group is joining or leaving", || {
             format!("replicas {changing:?} of group {}", group.id)
         })?;
+
         let mut nodes = BTreeSet::new();
         for replica in &group.replicas {
             let fresh = replicas.insert(replica.id) && replica.id < counters.next_replica;
@@ -87,9 +94,11 @@ fn groups(catalog: &Catalog) -> Result<(), Violation> {
             })?;
         }
     }
+
     replacements(catalog)?;
     observers(catalog)?;
     recoveries(catalog)?;
+
     if let Some(id) = catalog.map.coordination_group {
         let exists = id != GroupId::METADATA && catalog.map.group(id).is_some();
         ensure(exists, "the coordination group is a group of its own", || format!("group {id}"))?;
@@ -98,6 +107,7 @@ fn groups(catalog: &Catalog) -> Result<(), Violation> {
         let is_new = catalog.map.coordination_group == Some(id) && !catalog.map.is_replicated(id);
         ensure(is_new, "only a coordination group that lacks replicas is unwritten", || format!("group {id}"))?;
     }
+
     let has_both = catalog.map.group(GroupId::METADATA).is_some() && catalog.map.data_groups().next().is_some();
     ensure(has_both, "a cluster has the metadata group and a data group", || {
         format!("{} groups", catalog.map.groups().count())

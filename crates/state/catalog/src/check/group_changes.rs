@@ -29,8 +29,10 @@ fn pending(map: &ShardMap, split: &GroupSplit) -> Result<(), Violation> {
     let is_placed = parent.is_some_and(|parent| split.recovered_in > 0 || nodes(parent) == nodes(&split.child));
     let has_members = is_placed && has_only(&split.child, ReplicaState::Member);
     ensure(has_members, "a split's child has the nodes of a settled data group", describe)?;
+
     let has_generation = split.recovered_in <= map.recovery.generation.min(Counter::GENERATION_MAX);
     ensure(has_generation, "a split names no future recovery", describe)?;
+
     let mut shards = split.shards.iter().filter_map(|(uid, id)| map.stream(*uid)?.shard(*id));
     ensure(shards.all(|shard| shard.group == split.parent), "a split's shards are in its parent", describe)
 }

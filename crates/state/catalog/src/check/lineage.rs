@@ -36,6 +36,7 @@ fn parents(stream: &StreamMap, child: &Shard) -> Result<(), Violation> {
             describe(stream, child)
         })?;
     }
+
     let parent = |id| stream.shard(id).map(|shard| shard.range);
     let covered = match child.parents {
         Parents::None => true,

@@ -11,11 +11,14 @@ pub(super) fn check(stream: &StreamMap) -> Result<(), Violation> {
         ensure(is_attached, "a policy belongs to the stream or one of its consumers", || {
             format!("stream {uid}: {consumer:?}")
         })?;
-        let (bytes, calls) = (row.policy.as_ref().map_or(0, |policy| policy.text.len()), row.recent.len());
+
+        let bytes = row.policy.as_ref().map_or(0, |policy| policy.text.len());
+        let calls = row.recent.len();
         let bounded = bytes <= POLICY_BYTES_MAX && calls <= RECENT_POLICY_CALLS_MAX;
         ensure(bounded, "policies and their recent calls are bounded", || {
             format!("stream {uid}: {bytes} bytes, {calls} calls")
         })?;
+
         let id = row.policy.as_ref().map(|policy| policy.id);
         ensure(
             id.is_none_or(|id| id <= stream.stream.version),

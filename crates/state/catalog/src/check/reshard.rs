@@ -12,7 +12,8 @@ use std::collections::BTreeMap;
 pub(super) fn check(catalog: &Catalog, stream: &StreamMap) -> Result<(), Violation> {
     let uid = stream.stream.uid;
     let pending = stream.stream.retention_changes.pending.is_some();
-    let (status, busy) = (stream.stream.status, stream.round().is_some() || stream.scaling().is_some());
+    let status = stream.stream.status;
+    let busy = stream.round().is_some() || stream.scaling().is_some();
     let status_matches = match status {
         StreamStatus::Creating | StreamStatus::Active => !busy && !pending,
         // Never both, because each starts only on an active stream.
@@ -22,6 +23,7 @@ pub(super) fn check(catalog: &Catalog, stream: &StreamMap) -> Result<(), Violati
     ensure(status_matches, "a stream is updating while it is resharded or its retention changed", || {
         format!("stream {uid} is {status:?}")
     })?;
+
     history(stream)?;
     moves(catalog, stream)?;
     stream.round().map_or(Ok(()), |round| committable(catalog, stream, round))
@@ -29,7 +31,8 @@ pub(super) fn check(catalog: &Catalog, stream: &StreamMap) -> Result<(), Violati
 
 fn history(stream: &StreamMap) -> Result<(), Violation> {
     let Some(history) = stream.history() else { return Ok(()) };
-    let (recent, scaled) = (history.recent.len(), history.scaled.len());
+    let recent = history.recent.len();
+    let scaled = history.scaled.len();
     ensure(
         recent <= RECENT_RESHARD_CALLS_MAX && scaled <= SCALINGS_PER_DAY && history.scaled.is_sorted(),
         "recent reshards are bounded and sorted",
@@ -58,15 +61,18 @@ fn committable(catalog: &Catalog, stream: &StreamMap, round: &Round) -> Result<(
     ensure(round.id <= stream.stream.version, "a round's id is at most the stream's version", || {
         format!("stream {uid}: round {} at {}", round.id, stream.stream.version)
     })?;
+
     let parents = round.parents();
     let is_open = |id: &ShardId| stream.shard(*id).is_some_and(|parent| parent.is_open());
     ensure(parents.iter().all(is_open), "the parents of a round are open", || format!("stream {uid}: {parents:?}"))?;
+
     let last = stream.shards().last().map(|shard| shard.id);
-    let made_by_it =
+    let has_new_children =
         round.children.iter().all(|child| child.parents.parent().is_some() && child.is_open() && Some(child.id) > last);
-    ensure(made_by_it && !parents.is_empty(), "a round has open children with parents and new ids", || {
+    ensure(has_new_children && !parents.is_empty(), "a round has open children with parents and new ids", || {
         format!("stream {uid}: {:?}", round.children)
     })?;
+
     let opened = stream.shards().iter().map(|shard| shard.opened);
     let at = opened.fold(Timestamp::EPOCH, Timestamp::max);
     let ending = |parent: ShardId| {

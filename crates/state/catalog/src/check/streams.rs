@@ -24,7 +24,8 @@ pub(super) fn check(catalog: &Catalog) -> Result<(), Violation> {
 }
 
 fn deleted(catalog: &Catalog) -> Result<(), Violation> {
-    let (deleted, next) = (&catalog.map.deleted, catalog.counters.next_stream);
+    let deleted = &catalog.map.deleted;
+    let next = catalog.counters.next_stream;
     let count = deleted.len();
     ensure(count <= DELETED_STREAMS_MAX, "the records of deleted streams are bounded", || format!("{count} records"))?;
     let wrong = deleted.keys().find(|uid| **uid >= next || catalog.map.stream(**uid).is_some());
@@ -32,12 +33,17 @@ fn deleted(catalog: &Catalog) -> Result<(), Violation> {
 }
 
 fn identity(catalog: &Catalog, stream: &StreamMap) -> Result<(), Violation> {
-    let (header, next) = (&stream.stream, catalog.counters.next_stream);
-    let (uid, name) = (header.uid, &header.name);
+    let header = &stream.stream;
+    let next = catalog.counters.next_stream;
+    let uid = header.uid;
+    let name = &header.name;
     ensure(uid.0 > 0 && uid < next, "stream uids are below their counter", || format!("{uid} of {next}"))?;
+
     let named = catalog.map.stream_named(header.account, name).map(|named| named.stream.uid);
     ensure(named == Some(uid), "a stream is found under its name", || format!("{name} gives {named:?}, not {uid}"))?;
-    let (version, latest) = (header.version, catalog.map.version);
+
+    let version = header.version;
+    let latest = catalog.map.version;
     ensure(version <= latest, "a stream's version is at most the map's", || {
         format!("stream {uid} has {version}, the map {latest}")
     })
@@ -45,7 +51,8 @@ fn identity(catalog: &Catalog, stream: &StreamMap) -> Result<(), Violation> {
 
 fn tags(stream: &StreamMap) -> Result<(), Violation> {
     let Some(tagging) = stream.tagging() else { return Ok(()) };
-    let (tags, recent) = (tagging.tags.len(), tagging.recent.len());
+    let tags = tagging.tags.len();
+    let recent = tagging.recent.len();
     ensure(
         tags <= TAGS_PER_STREAM_MAX && recent <= RECENT_TAG_CALLS_MAX,
         "a stream's tags and their recent calls are bounded",
@@ -54,9 +61,11 @@ fn tags(stream: &StreamMap) -> Result<(), Violation> {
 }
 
 pub(super) fn shards(catalog: &Catalog, stream: &StreamMap) -> Result<(), Violation> {
-    let (header, uid) = (&stream.stream, stream.stream.uid);
+    let header = &stream.stream;
+    let uid = stream.stream.uid;
     let increasing = stream.shards().windows(2).all(|pair| pair[0].id < pair[1].id);
     ensure(increasing, "a stream's shard ids are unique", || format!("stream {uid}"))?;
+
     let floor = catalog.floors.get(&(header.account, header.name.clone()));
     for shard in stream.shards() {
         let id = shard.id;
@@ -65,6 +74,7 @@ pub(super) fn shards(catalog: &Catalog, stream: &StreamMap) -> Result<(), Violat
         })?;
         let placed = catalog.map.is_data_group(shard.group) && catalog.map.group(shard.group).is_some();
         ensure(placed, "a shard lives in a data group", || format!("stream {uid}: {id} in group {}", shard.group))?;
+
         let above = floor.is_none_or(|floor| shard.created_s > floor.created_s);
         ensure(
             above && shard.created_s <= CREATED_SECONDS_MAX,
@@ -82,6 +92,7 @@ pub(super) fn tiling(stream: &StreamMap) -> Result<(), Violation> {
     ensure(open == stream.open.len(), "the index has every open shard", || {
         format!("stream {uid}: {} of {open}", stream.open.len())
     })?;
+
     let mut next = Some(HashKey::MIN);
     for (entry, shard) in stream.open.iter().zip(stream.open_shards()) {
         let fits = next == Some(shard.range.start()) && entry.end == shard.range.end();

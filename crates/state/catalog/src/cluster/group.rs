@@ -18,7 +18,7 @@ pub enum ReplicaState {
     /// Being removed by the leader. Its node still runs it, and it may still vote.
     Leaving,
     /// Permanently removed. Its node deletes its data and reports that. No other state lets a node delete a replica
-    /// (D8). The [fallback](crate::ShardMap::fallback) of a recovery waits with that.
+    /// (D8). The node keeps the data while the replica is the [fallback](crate::ShardMap::fallback) of a recovery.
     Retired,
 }
 
@@ -124,7 +124,8 @@ impl Group {
 
     /// Reads what [`Group::write_version_1`] wrote.
     pub(crate) fn read_version_1(input: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let (id, placed) = (GroupId::read(input)?, Vec::<Placed>::read(input)?);
+        let id = GroupId::read(input)?;
+        let placed = Vec::<Placed>::read(input)?;
         let member = |Placed { id, node }| Replica { id, node, state: ReplicaState::Member };
         Ok(Group { id, replicas: placed.into_iter().map(member).collect(), replacement: None })
     }

@@ -49,7 +49,8 @@ impl Field for NodeAddresses {
     }
 
     fn read(input: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let (peer, client) = (String::read(input)?, String::read(input)?);
+        let peer = String::read(input)?;
+        let client = String::read(input)?;
         NodeAddresses::new(&peer, &client).map_err(|_| DecodeError::Invalid { what: "address" })
     }
 }
@@ -95,7 +96,7 @@ impl Field for Zone {
     }
 }
 
-/// What people call a node, usually its host name. It may be empty, and need not be unique.
+/// A node's display name, usually its host name. It may be empty, and need not be unique.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NodeName(String);
 

@@ -165,6 +165,7 @@ impl Loading {
                 self.encryptions.entry(*uid).or_default().keys.insert(*id, data_key).is_some()
             }
         };
+
         if repeated { Err(LoadError::Repeated { key }) } else { Ok(()) }
     }
 
@@ -220,13 +221,15 @@ impl Loading {
             let stream = stream.with_encryption(self.encryptions.remove(&uid).unwrap_or_default());
             self.map.streams.put(Arc::new(stream));
         }
-        let about = self.shards.keys().chain(self.histories.keys()).chain(self.rounds.keys());
-        let about = about.chain(self.consumers.keys()).chain(self.taggings.keys());
-        let about = about.chain(self.capacities.keys()).chain(self.monitorings.keys());
-        let mut orphans = about.chain(self.policies.keys()).chain(self.encryptions.keys());
+
+        let leftover = self.shards.keys().chain(self.histories.keys()).chain(self.rounds.keys());
+        let leftover = leftover.chain(self.consumers.keys()).chain(self.taggings.keys());
+        let leftover = leftover.chain(self.capacities.keys()).chain(self.monitorings.keys());
+        let mut orphans = leftover.chain(self.policies.keys()).chain(self.encryptions.keys());
         if let Some(uid) = orphans.next() {
             return Err(LoadError::Orphans { uid: *uid });
         }
+
         self.map.version = self.catalog.counters.map_version;
         self.map.next_node = self.catalog.counters.next_node;
         self.catalog.shard_counts = ShardCounts::of(&self.map);

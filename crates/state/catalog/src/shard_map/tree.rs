@@ -15,7 +15,8 @@ pub(super) struct Tree<K, V>(Arc<Node<K, V>>);
 enum Node<K, V> {
     /// Empty only at the root.
     Leaf(Vec<(K, V)>),
-    /// Never empty. Each child has the keys from its own up to that of the next. The first also has all lower ones.
+    /// Never empty. A child holds the keys from its own key up to the next child's. The first child also holds all
+    /// lower keys.
     Inner(Vec<(K, Tree<K, V>)>),
 }
 

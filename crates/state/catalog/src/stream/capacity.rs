@@ -21,9 +21,8 @@ pub(crate) struct Capacity {
     pub warm_mibps: u32,
     /// The times of the latest mode changes, oldest first. At most [`MODE_CHANGES_PER_DAY`].
     pub changed: Vec<Timestamp>,
-    /// The last calls that changed anything of this, oldest first; at most
-    /// [`RECENT_SETTING_CALLS_MAX`](crate::limits::RECENT_SETTING_CALLS_MAX). Repeated, they change
-    /// nothing (I12).
+    /// The latest calls that changed this row, oldest first, for deduplication (I12). At most
+    /// [`RECENT_SETTING_CALLS_MAX`](crate::limits::RECENT_SETTING_CALLS_MAX).
     pub calls: Vec<RequestId>,
     pub distribution: Distribution,
 }
@@ -35,7 +34,7 @@ fields!(Capacity { mode, warm_mibps, changed, calls, distribution });
 pub struct Distribution {
     /// `Auto` only for an on-demand stream.
     pub strategy: RecordDistribution,
-    /// When the stream last had the other strategy. A resent record may be where that one put it (I13).
+    /// When the strategy last changed. A resent record may be in the shard that the previous strategy chose (I13).
     pub changed: Option<Timestamp>,
 }
 

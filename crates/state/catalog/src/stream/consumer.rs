@@ -47,7 +47,9 @@ impl RowValue for Consumer {
         if version > 1 {
             return Consumer::read(input);
         }
-        let (id, name, created) = (Field::read(input)?, Field::read(input)?, Field::read(input)?);
+        let id = Field::read(input)?;
+        let name = Field::read(input)?;
+        let created = Field::read(input)?;
         Ok(Consumer { id, name, created, tags: Tags::new() })
     }
 }

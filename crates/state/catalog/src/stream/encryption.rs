@@ -56,7 +56,9 @@ impl RowValue for StreamKey {
         if version > 1 {
             return StreamKey::read(input);
         }
-        let (id, wrapped, created) = (Field::read(input)?, Field::read(input)?, Field::read(input)?);
+        let id = Field::read(input)?;
+        let wrapped = Field::read(input)?;
+        let created = Field::read(input)?;
         Ok(StreamKey { id, wrapped, created, origin: None })
     }
 }

@@ -89,18 +89,20 @@ impl StreamMap {
         now: Timestamp,
     ) -> Result<ShardList<'_>, FutureTimestamp> {
         let horizon = self.trim_horizon(now);
-        let settled = |moment: Timestamp| {
+        let clamped = |moment: Timestamp| {
             let is_future = moment > now.plus(SIGNATURE_SKEW_MAX);
             if is_future { Err(FutureTimestamp { moment, now }) } else { Ok(moment.min(now).max(horizon)) }
         };
+
         let (selection, filter_after) = match filter {
             ShardFilter::AfterShardId(id) => (Selection::From(horizon), Some(id)),
             ShardFilter::AtTrimHorizon => (Selection::At(horizon), None),
             ShardFilter::FromTrimHorizon => (Selection::From(horizon), None),
             ShardFilter::AtLatest => (Selection::Open, None),
-            ShardFilter::AtTimestamp(moment) => (Selection::At(settled(moment)?), None),
-            ShardFilter::FromTimestamp(moment) => (Selection::From(settled(moment)?), None),
+            ShardFilter::AtTimestamp(moment) => (Selection::At(clamped(moment)?), None),
+            ShardFilter::FromTimestamp(moment) => (Selection::From(clamped(moment)?), None),
         };
+
         let after = after.max(filter_after);
         let first = self.shards().partition_point(|shard| after.is_some_and(|after| shard.id <= after));
         let mut selected = self.shards()[first..].iter().filter(|shard| selection.selects(shard));

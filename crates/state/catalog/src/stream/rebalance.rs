@@ -25,7 +25,8 @@ pub(crate) fn is_splittable(range: HashKeyRange) -> bool {
 
 /// Splits `shard` in the middle.
 pub(crate) fn halve(shard: &Shard) -> ReshardStep {
-    let (start, end) = (shard.range.start().0, shard.range.end().0);
+    let start = shard.range.start().0;
+    let end = shard.range.end().0;
     ReshardStep::Split { parent: shard.id, at: HashKey(start + (end - start).div_ceil(2)) }
 }
 
@@ -52,7 +53,8 @@ impl StreamMap {
     /// Rounds that run a prefix of the steps finish the moves that they have begun before they begin others.
     pub fn rebalance_steps(&self) -> Vec<ReshardStep> {
         let step = |(range, group): &(HashKeyRange, GroupId)| {
-            let (lower, upper) = (self.route(range.start()), self.route(range.end()));
+            let lower = self.route(range.start());
+            let upper = self.route(range.end());
             if lower.id == upper.id {
                 (lower.group != *group).then(|| halve(lower))
             } else {
