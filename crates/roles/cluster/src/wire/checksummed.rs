@@ -86,6 +86,7 @@ impl<'a> Block<'a> {
                 *buf = rest;
                 bufs.next_if(|rest| rest.is_empty());
             }
+
             let size = block.bytes as u16;
             block.head[..2].copy_from_slice(&size.to_le_bytes());
             block.head[2..4].copy_from_slice(&(!size).to_le_bytes());

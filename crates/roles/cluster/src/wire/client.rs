@@ -92,7 +92,8 @@ struct PeerLink {
 impl PeerLinks {
     /// Creates the links from `this` node to `peers`, without connecting yet.
     pub fn new(this: NodeIdentity, peers: Arc<dyn Peers>, options: PeerOptions, env: Env) -> Self {
-        let (secret, listens_at) = (options.secret.clone(), options.listens_at.clone());
+        let secret = options.secret.clone();
+        let listens_at = options.listens_at.clone();
         let identification = Identification { this, secret, listens_at, epochs: options.epochs.clone() };
         let common = Arc::new(Common {
             identification,
@@ -127,6 +128,7 @@ impl PeerLinks {
         if let Some(link) = links.get(&node) {
             return Arc::clone(link);
         }
+
         links.retain(|known, _| self.common.peers.dial_address(*known).is_some());
         let lane = |name| Arc::new(Lane::new(name, node, Arc::clone(&self.common)));
         let messages = lane("messages");
@@ -146,6 +148,7 @@ impl PeerLinks {
             queries: lane("queries"),
             snapshots: lane("snapshots"),
         };
+
         Arc::clone(links.entry(node).or_insert(Arc::new(link)))
     }
 }

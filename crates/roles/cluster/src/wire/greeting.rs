@@ -58,7 +58,8 @@ impl Identification {
         client_nonce: Nonce,
     ) -> Result<Nonce, Rejection> {
         let greeting: proto::Greeting = header(response, HEADER)?;
-        let (node, nonce) = (NodeId(greeting.node), Nonce(number(greeting.nonce, "nonce")?));
+        let node = NodeId(greeting.node);
+        let nonce = Nonce(number(greeting.nonce, "nonce")?);
         self.verify_tag(&Claim::Greeting { node, client_nonce, nonce }, &greeting.proof)?;
         check_responder_node(node, to)?;
         Ok(nonce)

@@ -280,6 +280,7 @@ pub(super) fn header<M: Message + Default>(headers: &HeaderMap, name: &'static s
     let (Some(value), None) = (values.next(), values.next()) else {
         return Err(malformed(format!("expected exactly one {name} header")));
     };
+
     // Binary gRPC headers are base64, which tonic's metadata type decodes.
     let mut only = HeaderMap::with_capacity(1);
     only.insert(HeaderName::from_static(name), value.clone());

@@ -99,23 +99,16 @@ struct Driver<'a> {
 impl Driver<'_> {
     fn poll<E: Endpoint>(&mut self, cx: &mut Context<'_>, endpoint: &mut E) -> Poll<io::Result<()>> {
         loop {
-            let (now, mut reads) = (Instant::now(), 0);
-            while reads < READS_MAX && self.reader.poll_read(cx, &mut self.stream)?.is_ready() {
-                (self.read_at, reads) = (now, reads + 1);
-                while let Some(frame) = self.reader.next_frame()? {
-                    match frame.kind {
-                        Kind::Ping if E::IS_CALLER => endpoint.acknowledge(frame.call),
-                        Kind::Ping => self.unacknowledged = frame.call,
-                        _ => endpoint.receive(frame)?,
-                    }
-                }
-            }
+            let now = Instant::now();
+            let reads = self.receive_frames(cx, endpoint, now)?;
+
             while endpoint.send(cx, &mut self.writer) {
                 self.sent_at = now;
             }
             if endpoint.is_done() {
                 return Poll::Ready(Ok(()));
             }
+
             let has_ticked = self.poll_timer(cx, now)?;
             let owes_ping = self.unacknowledged > 0 || (reads > 0 && now - self.sent_at >= self.options.ping_every / 2);
             if E::IS_CALLER && has_ticked && !self.writer.is_full() {
@@ -124,6 +117,7 @@ impl Driver<'_> {
                 self.writer.push(Kind::Ping, std::mem::take(&mut self.unacknowledged), &[]);
                 self.sent_at = now;
             }
+
             let was_full = self.writer.is_full();
             let is_written = !self.is_gathering(cx, now) && self.writer.poll_write(cx, &mut self.stream)?.is_ready();
             if reads < READS_MAX && !(was_full && is_written) {
@@ -132,12 +126,35 @@ impl Driver<'_> {
         }
     }
 
+    /// Passes the frames that have arrived to `endpoint`. Returns the number of reads, at most [`READS_MAX`].
+    fn receive_frames<E: Endpoint>(
+        &mut self,
+        cx: &mut Context<'_>,
+        endpoint: &mut E,
+        now: Instant,
+    ) -> io::Result<usize> {
+        let mut reads = 0;
+        while reads < READS_MAX && self.reader.poll_read(cx, &mut self.stream)?.is_ready() {
+            self.read_at = now;
+            reads += 1;
+            while let Some(frame) = self.reader.next_frame()? {
+                match frame.kind {
+                    Kind::Ping if E::IS_CALLER => endpoint.acknowledge(frame.call),
+                    Kind::Ping => self.unacknowledged = frame.call,
+                    _ => endpoint.receive(frame)?,
+                }
+            }
+        }
+        Ok(reads)
+    }
+
     /// Whether a ping interval has passed. Fails if the other end has been silent for too long.
     fn poll_timer(&mut self, cx: &mut Context<'_>, now: Instant) -> io::Result<bool> {
         let silence_max = self.options.silence_max();
         let mut has_ticked = false;
         while self.timer.as_mut().poll(cx).is_ready() {
-            let (dead_at, fired_at) = (self.read_at + silence_max, now.max(self.timer.deadline()));
+            let dead_at = self.read_at + silence_max;
+            let fired_at = now.max(self.timer.deadline());
             if fired_at >= dead_at {
                 return Err(io::Error::new(io::ErrorKind::TimedOut, format!("nothing arrived for {silence_max:?}")));
             }

@@ -94,6 +94,7 @@ impl PeerServer {
         let messages = Messages::new(served.replicas.clone(), &options, Arc::clone(&env.clock));
         let fetches = Fetches::new(served.replicas.clone());
         let appends = Appends::new(served.replicas.clone(), env.tasks.stopping());
+
         let served = Arc::new(served);
         let streams = CallStreams {
             served: Arc::clone(&served),
@@ -101,7 +102,9 @@ impl PeerServer {
             options: options.clone(),
             tasks: env.tasks.clone(),
         };
-        let (secret, listens_at) = (options.secret.clone(), options.listens_at.clone());
+
+        let secret = options.secret.clone();
+        let listens_at = options.listens_at.clone();
         let identification = Identification { this, secret, listens_at, epochs: options.epochs.clone() };
         PeerServer {
             identification,

@@ -36,6 +36,7 @@ impl Lane {
         let connected = timeout(within, self.connection()).await;
         let no_time = |_| CallFailure::NotSent(format!("no connection to node {} within {within:?}", self.node));
         let connection = connected.map_err(no_time)??;
+
         let left = within.saturating_sub(clock.monotonic() - begun);
         let mut request = Request::new(message);
         request.set_timeout(left);

@@ -109,6 +109,7 @@ pub(super) async fn open(lane: &Lane, address: &str, to: Route) -> Result<(Conne
     let options = &common.options;
     let stream = watched(stream, options.silence_max());
     let received = Arc::clone(&stream.policy().received);
+
     let (mut sender, driver) = Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())
         .initial_stream_window_size(options.stream_window_bytes)
@@ -127,13 +128,15 @@ pub(super) async fn open(lane: &Lane, address: &str, to: Route) -> Result<(Conne
         .handshake(TokioIo::new(stream))
         .await
         .map_err(|error| failed(&error))?;
+
     let mut driver: Driver = driver.boxed();
     let nonce = tokio::select! {
         biased;
         greeted = greet(common, lane.node, &origin, &mut sender) => greeted?,
         ended = &mut driver => return Err(ended.map_or_else(|error| failed(&error), |()| failed(&"it was closed"))),
     };
-    let greeted = Session {
+
+    let session = Session {
         common: Arc::clone(common),
         node: lane.node,
         address: address.to_owned(),
@@ -146,7 +149,7 @@ pub(super) async fn open(lane: &Lane, address: &str, to: Route) -> Result<(Conne
         reads: ReadStream::default(),
         link_failed_at: Mutex::default(),
     };
-    Ok((Connection { sender, incarnation: Incarnation(0), greeted: Arc::new(greeted) }, driver))
+    Ok((Connection { sender, incarnation: Incarnation(0), greeted: Arc::new(session) }, driver))
 }
 
 /// Opens a stream with TLS or checksums, unless the listener knows neither.
@@ -186,9 +189,11 @@ pub(super) async fn open_framed(
     let client_nonce = Nonce(common.env.random.u128());
     let mut stream = connect(common, &peer.address, route).await?;
     handshake::start(&mut stream).await.map_err(|error| failed(&error))?;
+
     let greeting = identification.greet(&origin_of(&peer.address)?, client_nonce).into_parts().0.headers;
     let greeted = exchange(common, &mut stream, greeting).await?;
     let nonce = identification.check_greeting(&greeted, node, client_nonce).map_err(OpenError::Rejected)?;
+
     headers.extend([identification.caller_header(node, nonce)]);
     route.mark(&mut headers);
     let response = exchange(common, &mut stream, headers).await?;
@@ -298,13 +303,16 @@ impl Service<Request<Body>> for Connection {
         self.route().mark(request.headers_mut());
         let charge = request.extensions().get::<MessageCharge>().cloned();
         let sent = self.sender.try_send_request(request);
-        let (greeted, incarnation) = (Arc::clone(&self.greeted), self.incarnation);
+        let greeted = Arc::clone(&self.greeted);
+        let incarnation = self.incarnation;
+
         async move {
             let common = &greeted.common;
             let mut response = sent.await.map_err(|mut broke| match broke.take_message() {
                 Some(_) => ConnectionError::NotSent(broke.into_error()),
                 None => ConnectionError::Sent(broke.into_error()),
             })?;
+
             if let Some(rejection) = rejection_in(response.headers_mut()) {
                 // No identity check is needed: whichever node rejected the call did not execute it.
                 let is_greeted = common.identification.secret.is_some();
@@ -315,6 +323,7 @@ impl Service<Request<Body>> for Connection {
                 }
                 return Ok(response.map(|body| Checked(Either::Left(body))));
             }
+
             let checked = common.identification.check_responder(response.headers(), greeted.node, incarnation);
             checked.map_err(ConnectionError::WrongResponder)?;
             Ok(response.map(|body| match charge {

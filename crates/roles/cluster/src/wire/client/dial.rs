@@ -54,7 +54,9 @@ impl Race<'_> {
         let common = &self.lane.common;
         let sources = &common.options.sources;
         let mut lookup = common.options.network.resolve(self.address.to_owned()).fuse();
-        let (mut changes, mut tried_source) = (sources.changes(), None);
+        let mut changes = sources.changes();
+        let mut tried_source = None;
+
         loop {
             let source = sources.get(self.address);
             // Without a secret there is no greeting, so a wrong node could win.
@@ -65,6 +67,7 @@ impl Race<'_> {
                     self.start(candidate);
                 }
             }
+
             if lookup.is_terminated() && self.attempts.is_empty() {
                 return None;
             }
@@ -104,10 +107,12 @@ impl Race<'_> {
             Some(Ok(resolved)) if resolved.is_empty() => return "the name has no address".to_owned(),
             Some(Ok(resolved)) => resolved,
         };
+
         let failures = resolved.iter().filter_map(|to| self.failures.get(to));
         let Some(failure) = failures.max_by_key(|failure| matches!(failure, OpenError::Rejected(_))) else {
             return timed_out();
         };
+
         if let OpenError::Rejected(rejection) = failure {
             if rejection.field == RejectedField::Secret {
                 common.secret_rejected.lock().insert(self.lane.node, true);

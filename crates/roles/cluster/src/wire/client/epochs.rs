@@ -1,4 +1,5 @@
-//! Exchanges [`Epochs`] with the other members, and holds back Raft messages until they could have objected.
+//! Exchanges [`Epochs`] with the other members. Raft messages wait for the exchange, so that a restored node sends
+//! none.
 
 use super::PeerLinks;
 use super::failure::CallFailure;
@@ -15,7 +16,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The members that a round includes in addition to the [`partners`]. They are only further witnesses of a restore.
+/// How many members a round includes in addition to the [`partners`]. They only make a restore more likely to be
+/// detected.
 const OTHERS_PER_ROUND: usize = 4;
 
 impl PeerLinks {
@@ -37,7 +39,10 @@ impl PeerLinks {
                 return Err(epochs.restored().await);
             }
             epochs.finish_start_check();
-            let (links, view, stopping) = (self.clone(), view.clone(), self.common.env.tasks.stopping());
+
+            let links = self.clone();
+            let view = view.clone();
+            let stopping = self.common.env.tasks.stopping();
             self.common.env.tasks.spawn("epochs", OnFailure::ShutDown, async move {
                 tokio::select! {
                     biased;
@@ -79,7 +84,8 @@ impl PeerLinks {
 
     /// Syncs and announces the raised epochs, until the disk fails.
     async fn keep_exchanging(&self, epochs: &Arc<Epochs>, view: &ViewWatch) -> EpochError {
-        let (options, env) = (&self.common.options, &self.common.env);
+        let options = &self.common.options;
+        let env = &self.common.env;
         let mut round = 0;
         loop {
             if let Err(error) = epochs.save().await {
@@ -117,19 +123,22 @@ impl PeerLinks {
 
     /// Announces this node's epoch to `node`. Succeeds if `node` has accepted it.
     async fn exchange(&self, epochs: &Epochs, node: NodeId, within: Duration) -> Result<(), CallFailure> {
-        let (link, reply_max) = (self.link(node), self.common.options.message_bytes_max);
+        let link = self.link(node);
+        let reply_max = self.common.options.message_bytes_max;
         let request = EpochRequest { epoch: epochs.announced(node) };
         let call = link.messages.call(within, request, |connection, request| async move {
             let origin = connection.origin();
             let client = ReplicaMessagesClient::with_origin(connection, origin);
             client.max_decoding_message_size(reply_max).exchange_epoch(request).await
         });
+
         let remembered = match call.await {
             Ok(reply) => Some(reply.remembered),
             // An older version.
             Err(CallFailure::NotServed(_)) => None,
             Err(failure) => return Err(failure),
         };
+
         epochs.record_reply(node, remembered);
         if epochs.is_restored() {
             return Err(CallFailure::NotSent("this node was restored from an old copy".to_owned()));

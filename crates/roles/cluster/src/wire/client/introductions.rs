@@ -17,7 +17,8 @@ impl PeerLinks {
     /// stops. The future runs until it is dropped.
     pub fn introduce_to_members(self, view: ViewWatch) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let (tasks, this) = (&self.common.env.tasks, self.common.identification.this.node);
+            let tasks = &self.common.env.tasks;
+            let this = self.common.identification.this.node;
             // Ids increase, so every member above this one is new.
             let mut highest = NodeId(0);
             loop {
@@ -38,7 +39,8 @@ impl PeerLinks {
 
     /// Calls `node` until it responds or is removed.
     async fn introduce_to(&self, node: NodeId) {
-        let (options, env) = (&self.common.options, &self.common.env);
+        let options = &self.common.options;
+        let env = &self.common.env;
         let mut backoff = Backoff::new(options.reconnect);
         while self.common.peers.peer(node).is_some() && options.removed.get().is_none() {
             let link = self.link(node);
@@ -47,6 +49,7 @@ impl PeerLinks {
                 let client = ReplicaMessagesClient::with_origin(connection, origin);
                 client.max_decoding_message_size(options.message_bytes_max).introduce(request).await
             });
+
             match call.await {
                 Ok(reply) => return options.sources.import(reply.sources, env.clock.monotonic()),
                 // An older version.

@@ -56,16 +56,19 @@ pub fn join<'a>(
         let failed = |reason: String| JoinFailed { address: address.to_owned(), reason };
         let env = env.in_group("joining");
         let _ends_with_the_call = env.tasks.stopping().drop_guard();
+
         // Use DNS only. Any node may respond to a join request, so the greeting would not detect a wrong source address.
         let options =
             PeerOptions { listens_at: request.addresses.peer().to_owned(), sources: Arc::default(), ..options };
         let links = PeerLinks::new(request.caller, Arc::new(SeedAddress(address.to_owned())), options, env.clone());
         let link = links.link(NodeIdentity::ANY_NODE);
+
         let call = link.calls.call(within, codec::join_out(request), |connection, request| async move {
             let origin = connection.origin();
             JoiningClient::with_origin(connection, origin).join(request).await
         });
         let reply = call.await.map_err(|failure: CallFailure| failed(failure.to_string()));
+
         // Close the connection and stop its task.
         drop((link, links));
         if let Err(left) = env.tasks.shutdown(Duration::from_secs(1)).await {

@@ -111,6 +111,7 @@ impl Lane {
             if peer.address.is_empty() {
                 return Err(NoLink(format!("node {} has no peer listener", self.node)));
             }
+
             match self.step(&peer.address) {
                 Step::Use(connection) => return Ok(connection.to(peer.incarnation)),
                 Step::Fail(reason) => return Err(NoLink(reason)),
@@ -121,6 +122,7 @@ impl Lane {
                 }
                 Step::Wait => {}
             }
+
             if changes.changed().await.is_err() {
                 return Err(NoLink("the link has ended".to_owned()));
             }
@@ -163,10 +165,12 @@ impl Lane {
                 let route = connection.route().clone();
                 self.become_if_current(attempt, || State::Ready { attempt, connection });
                 tracing::info!(node = %self.node, lane = self.name, "connected");
+
                 let ended = tokio::select! {
                     ended = driver => ended,
                     () = route.replaced(&self.common) => Ok(()),
                 };
+
                 if self.common.env.clock.monotonic() - since > self.common.options.reconnect.longest {
                     self.backoff.lock().reset();
                 }
@@ -176,6 +180,7 @@ impl Lane {
             }
             Err(NoLink(reason)) => reason,
         };
+
         tracing::debug!(node = %self.node, lane = self.name, reason, "no connection");
         let wait = self.backoff.lock().next_wait(&*self.common.env.random).unwrap_or_default();
         let until = self.common.env.clock.monotonic() + wait;

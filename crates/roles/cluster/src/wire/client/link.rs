@@ -64,7 +64,8 @@ enum Content {
 impl Link {
     pub fn new(options: &PeerOptions, round_trip: Arc<Mutex<RoundTrip>>) -> (Link, Calls) {
         let (link, queue) = mpsc::channel(QUEUE_MAX);
-        let (open_max, message_bytes_max) = (options.streams_max as usize, options.append_bytes_max);
+        let open_max = options.streams_max as usize;
+        let message_bytes_max = options.append_bytes_max;
         (
             Link(link),
             Calls {
@@ -99,7 +100,8 @@ impl Link {
     }
 
     async fn start(&self, to: Peer, content: Content) -> Result<AppendResponses, TransportError> {
-        let ((responses, mut received), (live, dropped)) = (mpsc::channel(MESSAGES_MAX), oneshot::channel());
+        let (responses, mut received) = mpsc::channel(MESSAGES_MAX);
+        let (live, dropped) = oneshot::channel();
         self.0.send(Call { to, responses: Some(responses), dropped, content }).await.map_err(|_| closed(to))?;
         let received = futures::stream::poll_fn(move |cx| {
             let _live = &live;
@@ -131,7 +133,8 @@ impl Calls {
             self.queue = None;
             return false;
         };
-        let (number, target) = (self.next_number, target(call.to));
+        let number = self.next_number;
+        let target = target(call.to);
         match &call.content {
             Content::Request { kind, body, .. } => {
                 writer.push(Kind::Request, number, &[&target, &[kind.code()], body]);
@@ -155,6 +158,7 @@ impl Endpoint for Calls {
         if let Content::Request { begun, .. } = call.content {
             self.delivery.round_trip.lock().observe(begun);
         }
+
         match frame.kind {
             // A caller that leaves a whole window of responses unread loses its stream.
             Kind::Response => call.responses = call.responses.take().filter(|to| to.try_send(Ok(frame.body)).is_ok()),
@@ -165,6 +169,7 @@ impl Endpoint for Calls {
             Kind::End => call.responses = None,
             Kind::Ping | Kind::Request | Kind::Open | Kind::Message | Kind::Cancel => return Err(frame.unexpected()),
         }
+
         match &mut call.content {
             Content::Request { .. } => {
                 self.open.remove(&frame.call);
@@ -237,6 +242,7 @@ impl Call {
             *unsent = delivery.send(writer, number, rest);
             return true;
         }
+
         match messages.as_mut().filter(|_| window.is_open()).map(|messages| messages.poll_next(cx)) {
             None | Some(Poll::Pending) => return false,
             Some(Poll::Ready(None)) => {

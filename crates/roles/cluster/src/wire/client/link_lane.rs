@@ -79,10 +79,12 @@ impl LinkLane {
     /// Starts an attempt if one is needed and due.
     pub fn open_in_background(self: &Arc<Self>) {
         let (Some(connection), Some(peer)) = (self.messages.connected(), self.peer()) else { return };
-        let (env, pause) = (&self.messages.common.env, self.messages.common.options.ping_every * PAUSE_PINGS);
+        let env = &self.messages.common.env;
+        let pause = self.messages.common.options.ping_every * PAUSE_PINGS;
         if connection.link_failed_at().lock().is_some_and(|failed_at| env.clock.monotonic() < failed_at + pause) {
             return;
         }
+
         let starts = self.state.send_if_modified(|state| {
             let starts = !matches!(state, State::Opening) && state.link_to(&peer).is_none();
             if starts {
@@ -104,7 +106,9 @@ impl LinkLane {
 
     /// Opens the link and drives it until it ends.
     async fn run(self: Arc<Self>, connection: Connection, peer: PeerAddress) {
-        let (common, node, lane) = (Arc::clone(&self.messages.common), self.messages.node, self.name);
+        let common = Arc::clone(&self.messages.common);
+        let node = self.messages.node;
+        let lane = self.name;
         let route = connection.route().clone();
         let connect_max = route.connect_max(&common.options);
         let opened = tokio::select! {
@@ -114,11 +118,12 @@ impl LinkLane {
             () = self.messages.changed() => Err(OpenError::Unreached("the HTTP/2 connection has ended".to_owned())),
             () = common.env.sleep(connect_max) => Err(OpenError::Unreached("it timed out".to_owned())),
         };
+
         let stream = match opened {
             Ok(stream) => stream,
             Err(error) => {
                 tracing::debug!(%node, lane, %error, "no link");
-                // A rejected identity fails over gRPC too, and says nothing about the node's version.
+                // A rejected identity fails over gRPC too, and does not show that the node is too old for links.
                 if !matches!(&error, OpenError::Rejected(rejection) if rejection.field != RejectedField::Connection) {
                     *connection.link_failed_at().lock() = Some(common.env.clock.monotonic());
                 }
@@ -126,11 +131,13 @@ impl LinkLane {
                 return;
             }
         };
+
         let (link, mut calls) = Link::new(&common.options, Arc::clone(&self.round_trip));
         self.state.send_replace(State::Open(link, peer));
         // This task must keep neither the connection nor its own link in use.
         drop((self, connection));
         tracing::info!(%node, lane, "connected");
+
         let ended = tokio::select! {
             biased;
             ended = link::run(stream, &mut calls, &common.options) => ended,

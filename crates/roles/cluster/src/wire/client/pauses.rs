@@ -1,6 +1,6 @@
-//! Holds back acknowledgements after a pause of the process or its machine, until the peers could have objected.
+//! Delays acknowledgements after a pause of the process or its machine, until this node has checked its membership.
 //!
-//! A recovery may have given this node up meanwhile, and nodes that resume together can still form a majority.
+//! A recovery may have declared this node lost meanwhile, and nodes that resume together can still form a majority.
 
 use super::PeerLinks;
 use crate::epochs::Epochs;

@@ -27,6 +27,7 @@ impl PeerLinks {
             let lane = Arc::clone(&self.link(node).messages);
             let turn = identification.this.node.0.wrapping_add(node.0) as usize;
             let mut chooser = RouteChooser { lane: &lane, direct_probes: 0, turn };
+
             while peers.peer(node).is_some() && options.removed.get().is_none() {
                 let began = env.clock.monotonic();
                 let probe = match lane.connection().await {
@@ -37,6 +38,7 @@ impl PeerLinks {
                 options.vitals.record(node, began, probe);
                 join(chooser.review(has_responded), env.tick(options.ping_every)).await;
             }
+
             chooser.set_relay(None);
             options.vitals.forget(node);
         })
@@ -80,11 +82,13 @@ impl RouteChooser<'_> {
             }
             return;
         }
+
         self.direct_probes = 0;
         let relays = common.options.vitals.relays_to(*node);
         if relays.is_empty() {
             return self.set_relay(None);
         }
+
         let candidates = relays.iter().cycle().skip(self.turn % relays.len()).take(relays.len().min(RELAYS_AT_ONCE));
         let attempts: Vec<_> = candidates.map(|relay| self.try_relay(*relay)).collect();
         // All at once: a node that has just restarted or resumed responds on every route, and needs no relay.

@@ -83,7 +83,8 @@ pub(super) fn read_reply(
     let takes_chunks = reply.takes_chunks;
     let reply = codec::put_reply_in(reply)?;
     lane.takes_chunks.store(takes_chunks, Ordering::Relaxed);
-    // A node that was rolled back has seen a put without records. The router's next attempt has the form that it knows.
+    // A node that was rolled back ignores chunks, and so has written nothing. The router's next attempt sends plain
+    // records.
     Ok(if is_packed && !takes_chunks { Err(NodeError::NotLeader { group, leader: None }) } else { reply })
 }
 
@@ -98,12 +99,15 @@ pub(super) async fn put(
     if is_in_trace() || encoded_bytes_max(request) > STREAMED_PUT_BYTES_MAX {
         return None;
     }
-    let (now, call_max) = (lane.common.env.clock.monotonic(), lane.common.options.call_max);
+
+    let now = lane.common.env.clock.monotonic();
+    let call_max = lane.common.options.call_max;
     let within = call_deadline::left(now).map_or(call_max, |left| left.min(lane.common.options.transfer_max));
 
     let queued = Arc::new(QueuedPut { request: Arc::clone(request), attempt, is_packed, deadline: now + within });
     let (reply, replied) = oneshot::channel();
     let _sent = call_stream::send(&lane.common, &lane.connected()?, Arc::downgrade(&queued), PutCaller(reply))?;
+
     Some(match timeout(within, replied).await {
         Ok(Ok(reply)) => codec::replied(read_reply(lane, request.group, is_packed, reply)),
         Ok(Err(_)) => Err(NodeError::Unknown { reason: format!("the put stream to node {} ended", lane.node) }),

@@ -86,6 +86,7 @@ impl Caller for ReadCaller {
             ReadOutcome::NoMemory => Err(CallFailure::Rejected(exhausted(BudgetExhausted))),
             ReadOutcome::Unspecified => Err(CallFailure::Broke(format!("unknown outcome {} of a read", piece.outcome))),
         };
+
         let sender = callers.remove(&piece.tag).map(|caller| caller.outcome);
         drop(callers);
         // The caller may have been cancelled.

@@ -87,6 +87,7 @@ impl RemoteStorage {
 
         let lane = if waits { &link.held_reads } else { &link.reads };
         let timed = expected.as_ref().map(|response| link.read_size.begin(response.bytes()));
+
         let read = |reply: proto::ReadReply| {
             if let Some(timed) = timed {
                 timed.finish(reply.encoded_len());
@@ -155,7 +156,7 @@ impl StorageNode for RemoteStorage {
         Box::pin(async move {
             let mut call =
                 self.prepare("Feed", group, proto::FeedRequest { group: group.0, poll: poll.field_out() })?;
-            // The node pays while the reply arrives. The gateway then charges each page to its readers.
+            // The reply is charged to the node while it arrives. The gateway then charges each page to its readers.
             call.charge = Some(MessageCharge::new(self.links.common.options.memory.open()));
             call.is_optional = true;
             call.run(&self.links.link(self.node).held_reads, Reply::reply_in).await

@@ -35,7 +35,8 @@ impl Transport for PeerLinks {
         body: Bytes,
         within: Duration,
     ) -> BoxFuture<'static, Result<Bytes, TransportError>> {
-        let (links, link) = (self.clone(), self.link(to.node));
+        let links = self.clone();
+        let link = self.link(to.node);
         let reply_max = self.common.options.message_bytes_max;
         async move {
             links.wait_until_accepted(to.node, within).await.map_err(|failure| failure.into_unreached(to))?;
@@ -43,6 +44,7 @@ impl Transport for PeerLinks {
                 let late = TransportError::Timeout { peer: to, within };
                 return timeout(within, framed.request(to, kind, body)).await.unwrap_or(Err(late));
             }
+
             let request =
                 AskRequest { group: to.group.0, to_replica: to.replica.0, kind: u32::from(kind.code()), body };
             let call = link.messages.call(within, request, |connection, request| async move {
@@ -50,6 +52,7 @@ impl Transport for PeerLinks {
                 let client = ReplicaMessagesClient::with_origin(connection, origin);
                 client.max_decoding_message_size(reply_max).ask(request).await
             });
+
             let reply = call.await.map_err(|failure| failure.into_unreached(to))?;
             link.message_link.open_in_background();
             match reply.outcome {
@@ -67,21 +70,26 @@ impl Transport for PeerLinks {
         messages: BoxStream<'static, AppendMessage>,
         within: Duration,
     ) -> BoxFuture<'static, Result<AppendResponses, TransportError>> {
-        let (links, link) = (self.clone(), self.link(to.node));
-        let (append_max, reply_max) = (self.common.options.append_bytes_max, self.common.options.message_bytes_max);
+        let links = self.clone();
+        let link = self.link(to.node);
+        let append_max = self.common.options.append_bytes_max;
+        let reply_max = self.common.options.message_bytes_max;
         async move {
             links.wait_until_accepted(to.node, within).await.map_err(|failure| failure.into_unreached(to))?;
+
             let late = TransportError::Timeout { peer: to, within };
             let framed = timeout(within, link.append_link.wait()).await.map_err(|_| late.clone())?;
             if let Some(framed) = framed.map_err(|no_link| CallFailure::from(no_link).into_unreached(to))? {
                 return timeout(within, framed.append(to, messages)).await.unwrap_or(Err(late));
             }
+
             let (replies_live, replies_dropped) = oneshot::channel::<()>();
             let open = AppendPart::Open(AppendOpen { group: to.group.0, to_replica: to.replica.0 });
-            // A few stalled groups would fill the connection's HTTP/2 window with those of their streams.
+            // Without a window per stream, a few stalled groups would fill the connection's HTTP/2 window.
             let (messages, add_response) = windowed(messages);
             let entries = messages.map(AppendPart::Entries).take_until(replies_dropped.map(drop));
             let parts = futures::stream::iter([open]).chain(entries);
+
             let opened = link.appends.call(within, parts, |connection, request: Request<_>| async move {
                 let origin = connection.origin();
                 let mut client = Grpc::with_origin(connection, origin).max_decoding_message_size(reply_max);
@@ -90,7 +98,8 @@ impl Transport for PeerLinks {
                 client.streaming(request, PathAndQuery::from_static(APPEND), codec).await
             });
             let replies = opened.await.map_err(|failure| failure.into_unreached(to))?;
-            // The stream ends when a link opens after all. After a timeout, consensus reopens it without a pause.
+
+            // End this stream with a timeout once a link opens. Consensus then reopens it at once, on the link.
             let replaced = Arc::clone(&link.append_link).retry().map(move |()| late);
             Ok(reply_stream(replies, to, replies_live, replaced.boxed()).inspect(move |_| add_response()).boxed())
         }
@@ -142,6 +151,7 @@ fn reply_stream(
             error = &mut replaced => return Some((Err(error), None)),
             reply = replies.message() => reply,
         };
+
         let error = match reply {
             Ok(Some(AppendReply { outcome: Some(append_reply::Outcome::Answer(body)) })) => {
                 return Some((Ok(body), Some((replies, live, replaced))));

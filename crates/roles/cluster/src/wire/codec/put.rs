@@ -38,7 +38,8 @@ pub(in crate::wire) fn put_out(request: &PutRequest, attempt: Attempt, is_packed
 
 pub(in crate::wire) fn put_in(request: proto::PutRequest) -> Result<(PutRequest, Attempt), CodecError> {
     let attempt = attempt_in(request.attempt)?;
-    let (plain, packed) = (request.items.iter(), request.packed_items.iter());
+    let plain = request.items.iter();
+    let packed = request.packed_items.iter();
     let ids = plain.clone().map(|item| &item.ids).chain(packed.clone().map(|item| &item.ids));
     if ids.flatten().map(|run| run.numbers.len()).sum::<usize>() > IDS_MAX {
         return Err(CodecError::invalid("ids", format!("more than {IDS_MAX}")));
@@ -57,7 +58,8 @@ pub(in crate::wire) fn put_in(request: proto::PutRequest) -> Result<(PutRequest,
             .routed_by
             .map(|by| RoutedBy { version: MapVersion(by.version), distribution: by.distribution }),
     };
-    let (has_ids, is_lookup) = (request.has_ids(), request.is_lookup());
+    let has_ids = request.has_ids();
+    let is_lookup = request.is_lookup();
     for item in &request.items {
         if item.records.is_empty() && !is_lookup {
             return Err(CodecError::Missing { field: "records" });
@@ -223,7 +225,8 @@ fn result_in(fate: proto::RecordFate) -> Result<RecordResult, CodecError> {
         },
         Fate::Repeated(proto::Repeated { stored, encrypted }) => {
             let proto::Stored { counter, arrival_ms } = needed(stored, "stored")?;
-            let (counter, arrival) = (counter_in(counter, "counter")?, Timestamp::from_millis(arrival_ms));
+            let counter = counter_in(counter, "counter")?;
+            let arrival = Timestamp::from_millis(arrival_ms);
             RecordResult::Repeated { counter, arrival, is_encrypted: encrypted }
         }
         Fate::Settled(proto::Empty {}) => RecordResult::Settled,

@@ -23,6 +23,7 @@ impl From<NodeVitals> for proto::ProbeReply {
             replica_lag_entries: summary.replica_lag_entries,
             repairs: summary.repairs,
         });
+
         let tier_access = match condition.tier_access {
             None => proto::TierAccess::Unspecified,
             Some(TierAccess::Unproven) => proto::TierAccess::Unproven,
@@ -30,10 +31,12 @@ impl From<NodeVitals> for proto::ProbeReply {
             Some(TierAccess::Failing) => proto::TierAccess::Failing,
             Some(TierAccess::Copy) => proto::TierAccess::Copy,
         };
+
         let diverged = condition.diverged.into_iter();
         let shortages = condition.shortages.into_iter().map(|PoolShortage { pool, is_exhausted, largest_holder }| {
             proto::PoolShortage { pool, is_exhausted, largest_holder }
         });
+
         proto::ProbeReply {
             survey,
             diverged: diverged.map(|(group, node)| proto::DivergedReplica { group: group.0, node: node.0 }).collect(),
@@ -63,11 +66,13 @@ impl From<proto::ProbeReply> for NodeVitals {
             proto::TierAccess::Failing => Some(TierAccess::Failing),
             proto::TierAccess::Copy => Some(TierAccess::Copy),
         };
+
         let paths = reply.paths.into_iter().map(|path| {
             let round_trip = path.round_trip_micros.map(Duration::from_micros);
             let lasted = Duration::from_micros(path.lasted_micros);
             (NodeId(path.node), PeerPath { round_trip, lasted, relay: path.relay.map(NodeId) })
         });
+
         let shortages =
             reply.shortages.into_iter().map(|proto::PoolShortage { pool, is_exhausted, largest_holder }| {
                 PoolShortage { pool, is_exhausted, largest_holder }
@@ -85,6 +90,7 @@ impl From<proto::ProbeReply> for NodeVitals {
                 UsersFileState { digest, age: Duration::from_micros(age_micros), is_rejected }
             }),
         };
+
         let survey = reply.survey.map(|summary| SurveySummary {
             down: summary.down.into_iter().map(NodeId).collect(),
             groups_under_replicated: summary.groups_under_replicated,

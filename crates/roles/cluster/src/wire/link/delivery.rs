@@ -118,7 +118,7 @@ impl Delivery {
         if ping.in_flight == 0 {
             round_trip.last_ping = ping.sent_at.elapsed();
         } else {
-            // The window must not yield to the queues of other traffic, so this is not the floor.
+            // Use the current round trip, not its floor, so that the queues of other traffic do not shrink the window.
             window.observe(ping.in_flight, ping.sent_at.elapsed(), 2 * round_trip.last_ping + QUEUE_TIME);
         }
     }

@@ -97,14 +97,18 @@ impl Reader {
     }
 
     fn take_head(&mut self) -> io::Result<Fragment> {
-        let (code, call) = (self.buffer.get_u8(), self.buffer.get_u64_le());
-        let (missing, later) = (self.buffer.get_u32_le() as usize, self.buffer.get_u32_le() as usize);
+        let code = self.buffer.get_u8();
+        let call = self.buffer.get_u64_le();
+        let missing = self.buffer.get_u32_le() as usize;
+        let later = self.buffer.get_u32_le() as usize;
+
         let kind = *Kind::ALL.get(usize::from(code)).ok_or_else(|| invalid(format!("unknown frame kind {code}")))?;
         let bytes = missing.saturating_add(later);
         let bytes_max = if kind == Kind::Message { self.message_bytes_max } else { self.other_bytes_max };
         if bytes > bytes_max {
             return Err(invalid(format!("a frame of {bytes} bytes exceeds the limit of {bytes_max}")));
         }
+
         let begun = if matches!(kind, Kind::Message | Kind::Cancel) { self.unfinished.remove(&call) } else { None };
         if later > 0 && (kind != Kind::Message || self.unfinished.len() >= self.unfinished_max) {
             return Err(invalid("unexpected fragment"));

@@ -10,8 +10,8 @@ const STEADY_MIN: Duration = Duration::from_millis(10);
 
 #[derive(Default)]
 pub(in crate::wire) struct RoundTrip {
-    /// That of the last ping that followed no entries. The link without entries thus measures the queues that other
-    /// traffic causes.
+    /// The round trip of the last ping that had no entries ahead of it. It includes the queues that other traffic
+    /// causes.
     pub last_ping: Duration,
     fastest: Duration,
     /// `fastest` belongs to the present connections.
@@ -21,8 +21,8 @@ pub(in crate::wire) struct RoundTrip {
 }
 
 impl RoundTrip {
-    /// The network's own part. Busy CPUs and queues only add to a sample, so it is the fastest one, however long an
-    /// overload lasts. The exception is a long and steady delay, which shows that the path has changed.
+    /// The round trip of the network alone. This is the fastest sample, because busy CPUs and queues only add delay.
+    /// Only a long and steady delay raises it, since that shows that the path has changed.
     pub fn floor(&self) -> Duration {
         let mut recent = self.recent;
         recent.sort_unstable();

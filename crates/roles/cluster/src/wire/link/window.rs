@@ -13,7 +13,7 @@ use tokio::sync::watch;
 const WINDOW_BYTES: usize = 4 << 20;
 /// What a message costs in addition to its bytes.
 const OVERHEAD_BYTES: usize = 256;
-/// The most messages in a window, and the error that may follow their responses.
+/// The capacity of a stream's queue: the most messages in a window, plus one for a final error.
 pub(in crate::wire) const MESSAGES_MAX: usize = WINDOW_BYTES / OVERHEAD_BYTES + 1;
 
 #[derive(Default)]

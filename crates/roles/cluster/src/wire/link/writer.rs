@@ -110,6 +110,7 @@ impl Writer {
             if written == 0 {
                 return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
             }
+
             self.queue_bytes -= written;
             while let Some(part) = self.queue.pop_front_if(|part| part.len() <= written) {
                 written -= part.len();

@@ -39,7 +39,8 @@ impl PeerServer {
                     continue;
                 }
             };
-            let (server, slot) = (Arc::clone(&self), self.slots.for_new_connection());
+            let server = Arc::clone(&self);
+            let slot = self.slots.for_new_connection();
             let handshake = listener.secure(stream, origin);
             self.env.tasks.spawn("peer_connection", OnFailure::Log, server.serve_connection(handshake, origin, slot));
         }
@@ -52,7 +53,7 @@ impl PeerServer {
         slot: Arc<Slot>,
     ) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let unknown = async {
+            let unauthenticated = async {
                 tokio::select! {
                     () = self.env.sleep(self.options.first_call_max) => {}
                     () = slot.evicted.cancelled() => {}
@@ -61,6 +62,7 @@ impl PeerServer {
                     std::future::pending::<()>().await;
                 }
             };
+
             let serving = async {
                 let Some(stream) = self.env.tasks.until_stopped(handshake).await else { return Ok(()) };
                 let Some(stream) = self.serve_stream(stream?, origin, &slot).await? else { return Ok(()) };
@@ -68,10 +70,11 @@ impl PeerServer {
                 let Some(stream) = self.env.tasks.until_stopped(handshake).await else { return Ok(()) };
                 self.serve_stream(stream?, origin, &slot).await.map(drop)
             };
+
             tokio::select! {
                 biased;
                 ended = serving => tracing::debug!(%origin, ?ended, "a connection ended"),
-                () = unknown => tracing::debug!(%origin, "closed an unauthenticated connection"),
+                () = unauthenticated => tracing::debug!(%origin, "closed an unauthenticated connection"),
             }
         })
     }
@@ -86,12 +89,14 @@ impl PeerServer {
         let stopping = self.env.tasks.stopping();
         let nonce = Nonce(self.env.random.u128());
         let service = service_fn(|request| {
-            let (server, slot) = (Arc::clone(self), Arc::clone(slot));
+            let server = Arc::clone(self);
+            let slot = Arc::clone(slot);
             async move { Ok::<_, Infallible>(server.handle(request, origin.ip(), &slot, nonce).await) }
         });
         let (stream, mut other_protocol) = Http2Stream::new(stream);
         let stream = watched(stream, self.options.silence_max());
         let mut connection = pin!(self.builder().serve_connection(TokioIo::new(stream), service));
+
         let ended = tokio::select! {
             ended = connection.as_mut() => ended,
             () = stopping.cancelled() => {
@@ -99,6 +104,7 @@ impl PeerServer {
                 tokio::time::timeout(self.options.drain_max, connection).await.unwrap_or(Ok(()))
             }
         };
+
         match other_protocol.try_recv() {
             Ok((checksummed::MARK, stream)) => return Ok(Some(stream)),
             Ok((_, stream)) => {
@@ -107,6 +113,7 @@ impl PeerServer {
             }
             Err(_) => {}
         }
+
         // A joining node accepts any responder. A member hangs up when a node without an ID responds to its greeting.
         if slot.has_only_greeted() && self.identification.this.is_joining() {
             self.peers.record_foreign_call(origin.ip());

@@ -61,6 +61,7 @@ impl ReplicaAppends for Appends {
         let Some(AppendRequest { part: Some(Part::Open(open)) }) = requests.message().await? else {
             return Err(malformed(CodecError::Missing { field: "open" }));
         };
+
         let replica = match self.replicas.get(open.group, open.to_replica) {
             Ok(replica) => replica,
             Err(reason) => {
@@ -68,6 +69,7 @@ impl ReplicaAppends for Appends {
                 return Ok(Response::new(futures::stream::iter([rejection]).boxed()));
             }
         };
+
         let (slot, ended) = self.open.enter((open.group, open.to_replica, caller.node));
         let replies = replica.append(entries(requests)).map(|result| {
             Ok(reply(match result {
@@ -75,6 +77,7 @@ impl ReplicaAppends for Appends {
                 Err(rejection) => Outcome::Refused(rejection.to_string()),
             }))
         });
+
         let stopping = self.stopping.clone();
         let ends = async move {
             tokio::select! {

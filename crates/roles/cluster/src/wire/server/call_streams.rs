@@ -66,7 +66,8 @@ impl CallStreams {
         let mut broken = pin!(replies.closed());
         let mut aborts = BTreeMap::<u64, AbortHandle>::new();
         let mut running = FuturesUnordered::new();
-        // The set yields whenever it has polled all its futures, which wakes another thread. An idle one prevents that.
+        // `FuturesUnordered` yields whenever it has polled all its futures, which wakes another thread. A future that
+        // is never woken prevents that.
         running.push(std::future::pending::<Option<u64>>().left_future());
 
         let mut is_reading = true;

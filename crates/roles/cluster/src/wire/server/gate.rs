@@ -57,6 +57,7 @@ impl PeerServer {
             Err(response) => return *response,
         };
         request.extensions_mut().insert(caller);
+
         let granted = request.headers().get(timeout::HEADER).and_then(|value| timeout::read(value.to_str().ok()?));
         let within = granted.map_or(self.options.call_max, |granted| granted.min(self.options.transfer_max));
         let span = span_of(&request);
@@ -68,6 +69,7 @@ impl PeerServer {
                 Status::deadline_exceeded(text).into_http()
             }
         };
+
         let (name, value) = self.identification.responder_header();
         response.headers_mut().insert(name, value);
         response
@@ -100,6 +102,7 @@ impl PeerServer {
                 identification.check_caller(headers, origin, nonce, &*self.peers, from_new)
             }
         };
+
         let is_first_call = !slot.is_authenticated();
         let members = || self.peers.member_count();
         let caller = match checked.and_then(|caller| self.slots.authenticate(slot, members).map(|()| caller)) {
@@ -113,6 +116,7 @@ impl PeerServer {
                 return Err(Box::new(rejection.into_status().into_http()));
             }
         };
+
         if is_first_call
             && !headers.contains_key(RELAYED)
             && let Some(address) = advertised_address(headers)
@@ -154,6 +158,7 @@ impl PeerServer {
             JOINING => self.joining.clone().call(request).await,
             _ => Ok(Status::unimplemented("unknown service").into_http()),
         };
+
         result.unwrap_or_else(|never: Infallible| match never {})
     }
 }

@@ -73,12 +73,14 @@ impl PeerServer {
 
 impl Calls<'_> {
     fn start(&mut self, mut frame: Frame) -> io::Result<()> {
-        let (server, (headers, origin, nonce)) = (self.server, &self.caller);
+        let server = self.server;
+        let (headers, origin, nonce) = &self.caller;
         // The caller may have been removed since the handshake. Without its link it calls over gRPC, and learns why.
         server.identification.check_caller(headers, *origin, *nonce, &*server.peers, true).map_err(io::Error::other)?;
         if self.open.len() >= server.options.streams_max as usize {
             return Err(invalid("too many calls"));
         }
+
         let (group, replica) = frame.take_target()?;
         let mut append = None;
         let responses = if frame.kind == Kind::Request {
@@ -93,6 +95,7 @@ impl Calls<'_> {
             let received = stream::poll_fn(move |cx| received.poll_recv(cx)).boxed();
             server.served.replicas.get(group, replica).map(|replica| replica.append(received))
         };
+
         let responses = match responses {
             Ok(responses) => responses.map_err(|rejection| rejection.to_string()).boxed(),
             Err(reason) => stream::iter([Err(reason)]).boxed(),
@@ -130,12 +133,15 @@ impl Endpoint for Calls<'_> {
         if writer.is_full() {
             return false;
         }
-        let (mut has_sent, mut has_waiting_request) = (false, false);
+
+        let mut has_sent = false;
+        let mut has_waiting_request = false;
         self.open.retain(|number, call| {
             let Poll::Ready(response) = call.responses.poll_next(cx) else {
                 has_waiting_request |= call.append.is_none();
                 return true;
             };
+
             has_sent = true;
             match &response {
                 Some(Ok(body)) => writer.push(Kind::Response, *number, &[body]),
@@ -146,6 +152,7 @@ impl Endpoint for Calls<'_> {
             append.window.add_response();
             true
         });
+
         writer.expects_more |= has_sent && has_waiting_request;
         has_sent
     }

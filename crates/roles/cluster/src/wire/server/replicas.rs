@@ -27,7 +27,8 @@ impl Replicas {
         self.0.write().replicas.remove(&(group, replica));
     }
 
-    /// Makes all replicas unreachable, also later ones. A removed node must not elect one that is unaware of its own removal.
+    /// Makes all current and future replicas unreachable. A removed node must not vote for another node that has yet to
+    /// learn of its own removal.
     pub fn close(&self) {
         self.0.write().is_closed = true;
     }

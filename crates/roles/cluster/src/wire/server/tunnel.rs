@@ -27,14 +27,17 @@ impl PeerServer {
         let node = target.to_str().ok().and_then(|id| id.parse().ok()).map(NodeId);
         let socket = node.and_then(|node| options.vitals.direct_socket(node));
         let socket = socket.ok_or_else(|| invalid("this node has no direct path to the target of the tunnel"))?;
+
         let Ok(_permit) = self.tunnels.try_acquire() else {
             tracing::warn!("cannot relay more connections: repair the paths that `anabranch health` names");
             return Ok(());
         };
+
         let onward = timeout(options.connect_max, options.network.connect(socket)).await??;
         let mut response = HeaderMap::from_iter([self.identification.responder_header()]);
         response.insert(TUNNEL, target.clone());
         write_headers(&mut caller, &response).await?;
+
         let mut caller = watched(caller, options.silence_max());
         let mut onward = watched(onward, options.silence_max());
         copy_bidirectional_with_sizes(&mut caller, &mut onward, BUFFER_BYTES, BUFFER_BYTES).await.map(drop)
