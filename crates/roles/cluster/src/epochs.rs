@@ -57,7 +57,7 @@ pub struct Epochs {
     /// Never locked during I/O, so a slow disk delays no call.
     state: Mutex<State>,
     file: Mutex<EpochFile>,
-    /// Set once every member has had the chance to object to this start.
+    /// Set when the epoch check at startup has finished. Until then this node sends no Raft messages.
     start_checked: SetOnce<()>,
     /// The first peer that remembered a higher epoch.
     objector: SetOnce<NodeId>,
@@ -132,6 +132,7 @@ impl Epochs {
         let may_be_member = |peer: &NodeId| *peer >= next_node || peers.contains(peer);
         accepted.retain(may_be_member);
         current.peers.retain(|peer, _| may_be_member(peer));
+
         for peer in peers {
             // After a restart, the catalog may show a removed node again for a moment.
             if peer.0 >= current.next_node && current.peers.len() < PEERS_MAX {
@@ -162,11 +163,13 @@ impl Epochs {
         if anabranch_runtime::planted::is_planted(anabranch_runtime::planted::Bug::IgnoresEpochs) {
             return false;
         }
+
         let mut state = self.state.lock();
         if state.current.own_epoch(peer).is_none_or(|own| remembered <= own) {
             state.unmarked.remove(&peer);
             return false;
         }
+
         state.unmarked.insert(peer);
         let peers = &state.current.peers;
         let unmarked = peers.keys().filter(|peer| state.unmarked.contains(*peer)).count();
@@ -178,12 +181,14 @@ impl Epochs {
 
     /// Handles the reply of `peer` to an announcement. `remembered` is `None` if its build has no epochs.
     ///
-    /// Nothing else raises an epoch. Neither time nor restarts therefore get a restored node past a peer's memory.
+    /// Only this raises an epoch. A restored node therefore stays below the epoch that a peer remembers, however long
+    /// it runs and however often it restarts.
     pub(crate) fn record_reply(&self, peer: NodeId, remembered: Option<u64>) {
         let objects = self.compare(peer, remembered.unwrap_or(0));
         if objects || self.is_restored() || self.state.lock().hold.is_held() {
             return;
         }
+
         let mut state = self.state.lock();
         state.accepted.insert(peer);
         if let (Some(pair), Some(_)) = (state.current.peers.get_mut(&peer), remembered) {
@@ -191,7 +196,7 @@ impl Epochs {
         }
     }
 
-    /// Records that every member has had the chance to object to this start.
+    /// Ends the epoch check at startup. Call it after the attempt to exchange epochs with every member.
     pub(crate) fn finish_start_check(&self) {
         drop(self.start_checked.set(()));
     }
@@ -226,6 +231,7 @@ impl Epochs {
         if is_empty || table == self.state.lock().synced {
             return Ok(());
         }
+
         file.write(&table)?;
         self.state.lock().synced = table;
         Ok(())

@@ -27,8 +27,8 @@ use std::time::Duration;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A replica within this many entries of the leader may become a voter.
 const CAUGHT_UP_ENTRIES: u64 = 256;
-/// It must also have the entries that the leader had applied one to two of these intervals ago. On a slow link, a few
-/// large entries take many seconds, and commits could soon depend on that replica.
+/// A learner gets a vote only once it has the entries that the leader had applied one to two of these intervals ago. A
+/// count of entries is not enough, because a few large ones take many seconds on a slow link.
 const CAUGHT_UP_WITHIN: Duration = Duration::from_secs(1);
 /// How long a handover may take.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -110,6 +110,7 @@ pub fn reconcile_members(
                 () = env.tick(POLL_INTERVAL) => {}
                 Ok(()) = changes.changed() => {}
             }
+
             recent.sample(env.clock.monotonic(), || group.status().applied_index);
             let status = || recent.without_late_learners(group.status());
             loop {
@@ -122,6 +123,7 @@ pub fn reconcile_members(
                         break;
                     }
                 };
+
                 let executed = execute(&group, &step, &*metadata).await;
                 match executed {
                     Ok(()) => tracing::info!(group = %group.id(), ?step, "membership step completed"),
@@ -130,6 +132,7 @@ pub fn reconcile_members(
                         break;
                     }
                 }
+
                 if let Step::ReportJoined(replica) | Step::ReportLeft(replica) = step {
                     tokio::select! {
                         () = env.sleep(POLL_INTERVAL) => {}
@@ -155,11 +158,14 @@ async fn step_now(
         let status = status();
         view.load().map.group(status.group).and_then(|row| next_step(row, &status))
     };
-    let (term, step) = (status().term, next());
+    let term = status().term;
+    let step = next();
+
     if matches!(step, Some(Step::ReportLeft(_))) {
         still_leads().await?;
         return Ok(next().filter(|now| step.as_ref() == Some(now) && status().term == term));
     }
+
     if !step.as_ref().is_some_and(Step::may_add) {
         return Ok(step);
     }
@@ -167,6 +173,7 @@ async fn step_now(
     if anabranch_runtime::planted::is_planted(anabranch_runtime::planted::Bug::AddsByOldView) {
         return Ok(step);
     }
+
     let version = newest_version().await?;
     let is_newest = view.load().map.version() >= version;
     let step = next();

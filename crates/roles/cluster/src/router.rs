@@ -299,9 +299,12 @@ impl MetadataNode for MetadataRouter {
             let (_, is_newest) = self.newest(deadline).await?;
             let named = self.view.load().map.stream_named(account, &name).map(|map| map.stream.uid);
             let Some(uid) = named else { return if is_newest { Ok(false) } else { Err(view_lags()) } };
+
             if self.view.load().feature_level >= BeginDeleteStreamByUid::KIND.level() {
                 return self.delete_by_uid(uid, is_newest, deadline).await;
             }
+
+            // Below that level, the catalog deletes only by name.
             let is_gone = move |view: &ClusterView| view.map.stream(uid).is_none();
             let delete = |node: Arc<dyn MetadataNode>, attempt: Attempt| {
                 let name = name.clone();
@@ -320,6 +323,7 @@ impl MetadataNode for MetadataRouter {
                     node.delete_stream(account, name).await
                 }
             };
+
             self.leaders.call_with_attempt(GroupId::METADATA, deadline, delete).await?;
             self.wait_for_view(is_gone).await;
             Ok(true)

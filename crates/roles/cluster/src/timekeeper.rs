@@ -26,6 +26,7 @@ async fn watch(file: &ClockFile, view: &ViewWatch, env: &Env) {
     loop {
         let WallTimes { shown, stamped, delay } = WallTimes::of(env);
         let follows = Duration::from_millis(shown.as_millis().abs_diff(stamped.as_millis())) <= JUMP_TOLERATED;
+
         if follows != followed || delay.deletion != saved_delay || env.clock.monotonic() >= save_at {
             let retention = view.load().map.streams().map(|map| map.stream.max_retention()).max();
             env.wall.release(&*env.clock, retention.unwrap_or_default());

@@ -15,30 +15,33 @@ use std::time::Duration;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 /// With fewer clocks a wrong one cannot be outvoted.
 const CLOCKS_MIN: usize = 3;
-/// A new node proves 1970 plus its uptime, until it forgets that gap.
+/// A proven time up to this marks a node that has joined recently. Such a node counts all time before its start as a
+/// gap, so its proven time is 1970 plus its uptime.
 const JOINED_BEFORE: Timestamp = Timestamp::EPOCH.plus(RETENTION_MAX);
 
-/// What the clocks of several nodes show.
+/// The time on which the clocks of several nodes agree.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AgreedTime {
-    /// The latest time that a majority stamps on records.
+    /// The latest time that a majority of the nodes has reached, by the clocks that timestamp records.
     pub now: Timestamp,
-    /// The furthest that a node with the majority's time has seen its clock step forward.
+    /// The largest forward step of a clock, among the nodes whose time is near `now`.
     pub stepped: Duration,
-    /// The time without the nodes' gaps. Data expires by it until its group counts running time.
+    /// The majority's time without the gaps, which are the spans that a node has not seen pass. Data expires by this
+    /// time until its group counts running time.
     pub proven: Option<Timestamp>,
 }
 
 impl AgreedTime {
-    /// `times` are those of `count` nodes that have responded.
+    /// Combines the `times` of the nodes that responded, out of `count` queried nodes. `None` without a majority.
     fn of(times: &[WallTimes], count: usize) -> Option<Self> {
         let now = reached_by_majority(times.iter().map(|one| one.stamped).collect(), count)?;
+
         let is_near = |time: Timestamp| (now.minus(JUMP_TOLERATED)..=now.plus(JUMP_TOLERATED)).contains(&time);
         let steps = times.iter().filter_map(|one| {
             if is_near(one.stamped) {
                 return Some(one.delay.stepped);
             }
-            // The step has not settled on this node.
+            // This node's clock has stepped, but its timestamps do not follow the step yet.
             is_near(one.shown).then(|| one.delay.stepped + Duration::from_millis(now.millis_since(one.stamped)))
         });
         let stepped = steps.max().unwrap_or_default();
@@ -63,7 +66,7 @@ impl Router {
         futures::future::join_all(queries).await.into_iter().flatten().collect()
     }
 
-    /// `None` if too few nodes respond, or while expiry is paused.
+    /// The time on which a majority of clocks agrees. `None` if too few nodes respond, or while expiry is paused.
     ///
     /// The clocks are those of the voters of `group` and the catalog, or of all nodes if there are too few voters.
     pub async fn agreed_time(&self, group: GroupId) -> Option<AgreedTime> {
@@ -71,6 +74,7 @@ impl Router {
             return None;
         }
         let voters = [group, GroupId::METADATA].map(|voted_on| self.candidates(voted_on));
+
         let nodes = counted_nodes(&voters.into_iter().flatten().collect(), self.present());
         let count = nodes.len();
         let times = self.wall_times(nodes).await;

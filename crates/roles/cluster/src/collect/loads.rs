@@ -25,6 +25,7 @@ pub fn collect_loads<'a>(
                 by_group.entry(shard.group).or_default().insert(map.stream.uid);
             }
         }
+
         let queries = by_group.into_iter().map(|(group, streams)| async move {
             let streams: Arc<[StreamUid]> = streams.into_iter().collect();
             let replies = router.call(group, deadline, move |node| {
@@ -33,6 +34,7 @@ pub fn collect_loads<'a>(
             });
             replies.await.map(|loads| (group, loads))
         });
+
         let replies = futures::future::join_all(queries).await;
         let replies = replies.into_iter().filter_map(|reply| match reply {
             Ok(reply) => Some(reply),
@@ -44,6 +46,8 @@ pub fn collect_loads<'a>(
         let replies: BTreeMap<(GroupId, StreamUid), StreamLoad> = replies
             .flat_map(|(group, loads)| loads.into_iter().map(move |load| ((group, load.stream), load)))
             .collect();
+
+        // An open shard counts as idle if its group has responded without a load for it.
         let mut all = Loads::new();
         for map in streams {
             let uid = map.stream.uid;
@@ -52,6 +56,7 @@ pub fn collect_loads<'a>(
                 all.insert((uid, shard.id), ShardLoad::idle(stream.watched_for));
             }
         }
+
         for StreamLoad { stream, shards, .. } in replies.into_values() {
             for (shard, load) in shards {
                 all.entry((stream, shard)).and_modify(|known| *known = load);

@@ -51,6 +51,7 @@ pub fn measure_stream<'a>(
     Box::pin(async move {
         let mut size = StreamSize { shards: previous.shards.clone(), ..StreamSize::default() };
         size.shards.retain(|shard, _| stream.shard(*shard).is_some());
+
         let query = |group| async move { (group, replies_of(router, map, group, stream.stream.uid).await) };
         for (group, replies) in futures::future::join_all(stream.groups().into_iter().map(query)).await {
             size.leaderless.extend(replies.iter().all(|reply| !reply.is_current).then_some(group));

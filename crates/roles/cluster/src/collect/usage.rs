@@ -44,6 +44,7 @@ pub fn combine_usage(map: &ShardMap, reports: &BTreeMap<NodeId, NodeUsage>) -> U
         }
         usage.capacities.insert(*node, capacity);
     }
+
     let lists_shards = reports.values().any(|report| !report.shards.is_empty());
     for group in map.groups().filter(|group| group.id != GroupId::METADATA) {
         for own in &group.replicas {
@@ -56,6 +57,7 @@ pub fn combine_usage(map: &ShardMap, reports: &BTreeMap<NodeId, NodeUsage>) -> U
             };
             usage.unsteady.extend((!is_steady).then_some(own.node));
         }
+
         // A group that is newer than `map` stays out, because its shards would be counted for its parent.
         let Some(&measured) = replicas.get(&group.id) else { continue };
         let sum: GroupUsage = usage.shards.get(&group.id).into_iter().flatten().map(|shard| shard.usage).sum();

@@ -81,10 +81,13 @@ impl Table {
         if rest.get_u128() != incarnation.0 {
             return Ok(None);
         }
+
         let objector = NonZeroU64::new(rest.get_u64()).map(|peer| NodeId(peer.get()));
         let mut table = Table { objector, next_node: rest.get_u64(), peers: BTreeMap::new() };
         for _ in 0..usize::from(rest.get_u16()).min(PEERS_MAX) {
-            let (peer, own, remembered) = (NodeId(rest.get_u64()), rest.get_u64(), rest.get_u64());
+            let peer = NodeId(rest.get_u64());
+            let own = rest.get_u64();
+            let remembered = rest.get_u64();
             table.peers.insert(peer, Pair { own, remembered });
         }
         Ok(Some(table))
@@ -120,7 +123,8 @@ impl EpochFile {
 
     /// Writes and syncs both copies.
     pub fn write(&mut self, table: &Table) -> io::Result<()> {
-        let (file, copy) = (self.open()?, table.encode(self.incarnation));
+        let file = self.open()?;
+        let copy = table.encode(self.incarnation);
         for _ in 0..2 {
             file.write_at((self.next_copy * COPY_BYTES) as u64, &copy)?;
             file.sync_data()?;

@@ -39,7 +39,8 @@ pub struct FeedReply<R = LeaderRead> {
     pub pages: Vec<FeedPage<R>>,
     /// These members continue with their own reads, after their page if they have one.
     pub dismissed: Vec<MemberId>,
-    /// Set if the leader has checked all members. The remaining ones now have every record below it.
+    /// Set if the leader has checked all members. Those that it has not dismissed now have every record below this
+    /// counter.
     pub tip: Option<Counter>,
     /// Whether the reply had no space for the records of some members.
     pub has_more: bool,

@@ -23,7 +23,8 @@ pub enum ExpiryCall {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ExpiryReply {
-    /// `reached` is as far as that time moves the trim clock without ageing a record by time from before its put.
+    /// `reached` is the furthest that the elapsed time may advance the trim clock. Any further, and a record would age
+    /// by time that passed before its put.
     Elapsed {
         elapsed: Duration,
         reached: Timestamp,

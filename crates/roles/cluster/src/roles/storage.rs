@@ -200,7 +200,7 @@ pub struct ReadRequest {
     pub subscription: Option<SubscriptionRead>,
     /// A retry is not throttled, because the lost reply may have exhausted the budget.
     pub attempt: Attempt,
-    /// Only the router sets it, because it holds for one group and for one read of a client.
+    /// Only the router sets this, because a confirmation is valid for one group and one client read.
     pub confirmation: Option<Confirmation>,
 }
 
@@ -256,8 +256,8 @@ pub struct ReadGrant {
     pub published: Counter,
     /// Whether no record will follow `newest`.
     pub is_sealed: bool,
-    /// Of the records from the read's position on, those that arrived earlier have expired (I11). It need not advance
-    /// while none of them expires.
+    /// Records that arrived before this time have expired (I11). It applies only from the read's position on, so it may
+    /// lag while none of those records has expired.
     pub visible_from: Timestamp,
     /// The leader's time, from which a reader's lag is measured.
     pub now: Timestamp,
@@ -326,19 +326,20 @@ pub trait StorageNode: Send + Sync + 'static {
         Box::pin(async move { self.read(request).await.map(LeaderRead::Served) })
     }
 
-    /// Reads from this node's replica under the leader's grant, and uses no budget. It returns no records if it doubts
-    /// that they are the leader's. It fails if the replica lags or is faulty.
+    /// Reads from this node's replica under the leader's grant, and uses no budget. It returns no records if they might
+    /// differ from the leader's. It fails if the replica lags or is faulty.
     fn read_granted(&self, read: GrantedRead) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
         Box::pin(std::future::ready(not_leader(read.request.group)))
     }
 
-    /// Whether this node has a healthy follower with enough of the records to repay further calls to the leader. False if
-    /// the role is remote.
+    /// Whether this node has a healthy follower with so many of the requested records that a local read is worth the
+    /// extra calls to the leader. False if the role is remote.
     fn has_backlog(&self, _request: &ReadRequest) -> bool {
         false
     }
 
-    /// That of this node's replica, for the reads that have begun. `None` if the role is remote.
+    /// The [`Confirmation`] of this node's replica, valid for the reads that have already begun. `None` if the role is
+    /// remote.
     fn confirmation(&self, _group: GroupId) -> Option<Confirmation> {
         None
     }

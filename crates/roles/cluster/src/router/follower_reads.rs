@@ -81,6 +81,7 @@ impl FollowerReads {
             }
             return Ok(reply);
         }
+
         let Referral { grant, awaited, outline } = match follower {
             Follower::InZone(node, _) => match leader.read_or_refer(request, node).await? {
                 LeaderRead::Served(reply) => return Ok(reply),
@@ -91,6 +92,7 @@ impl FollowerReads {
                 None => return leader.read(request).await,
             },
         };
+
         // The leader has admitted the read, so it must not throttle or hold it again.
         let request = ReadRequest { attempt: Attempt::Retry, wait_max: request.wait_max.min(WAIT_MIN), ..request };
         let read =
@@ -180,10 +182,12 @@ impl FollowerReads {
         let GrantedRead { request, grant, .. } = read;
         let Some(found) = self.fetch(follower, read).await else { return Ok(None) };
         let Some(last) = found.records.last() else { return Ok(None) };
+
         if grant.is_metered {
             leader.charge_read(request, found.records.counted_bytes()).await?;
         }
-        // Only the records count. The follower's own position and end describe the follower.
+
+        // Use only the follower's records. It may lag, so its position and its end of the shard may be out of date.
         let next = last.counter.next();
         let millis_behind_latest = grant.now.millis_since(last.arrival).max(1);
         let behind = ReadReply { records: found.records, next, millis_behind_latest, ended: false, trimmed: None };
@@ -205,6 +209,7 @@ impl FollowerReads {
             Ok(Err(error)) => error,
             Err(_) => NodeError::Unknown { reason: format!("no response within {within:?}") },
         };
+
         let group = read.request.group;
         let now = self.env.clock.monotonic();
         let pause = ((now - begun).min(within) * PAUSE_FACTOR).max(PAUSE_MIN);
@@ -223,7 +228,8 @@ impl FollowerReads {
             Some(due) if *due <= now => *due = now + 2 * TIMEOUT,
             _ => return,
         }
-        // Its grant uses no limit and claims no slot.
+
+        // The probe must neither count against the shard's limit nor claim a subscription's slot.
         let request = ReadRequest { attempt: Attempt::Retry, subscription: None, ..request };
         let reads = self.clone();
         self.env.tasks.spawn_until_stopped("follower_probe", OnFailure::Log, async move {

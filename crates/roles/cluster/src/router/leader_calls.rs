@@ -34,7 +34,7 @@ const LONG_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const WRITE_BYTES_PER_SECOND_MIN: u64 = 128 << 10;
 /// The most time that its size adds to a write.
 const TRANSFER_MAX: Duration = Duration::from_secs(90);
-/// How long the other voters have to name their leader, and how long slow writes share their response.
+/// How long the other voters have to name their leader. Slow writes reuse the result for as long.
 const INQUIRY_TIME: Duration = Duration::from_secs(1);
 
 /// The nodes that may lead groups, as one role sees them.
@@ -79,7 +79,7 @@ pub trait Nodes<N: ?Sized>: Send + Sync + 'static {
 enum AttemptLimit {
     /// [`ATTEMPT_TIMEOUT`] in addition to this wait at the leader.
     Hold(Duration),
-    /// While the other voters follow its node, up to this transfer time past the call's deadline.
+    /// The attempt continues while the other voters follow its node, up to this long past the call's deadline.
     Transfer(Duration),
 }
 
@@ -110,7 +110,7 @@ pub struct LeaderCalls<N: ?Sized> {
     /// The node that served each group's last call.
     leaders: Arc<Mutex<HashMap<GroupId, NodeId>>>,
     inquiries: Arc<Mutex<BTreeMap<(GroupId, NodeId), Inquiry>>>,
-    /// They confirm this node's membership before a write succeeds.
+    /// The links that confirm this node's membership before a write succeeds.
     pub(super) links: Option<PeerLinks>,
     pub(super) follower_reads: FollowerReads,
     env: Env,
@@ -211,6 +211,7 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
     {
         let transfer = Duration::from_secs(bytes as u64 / WRITE_BYTES_PER_SECOND_MIN).min(TRANSFER_MAX);
         let written = self.search(group, deadline, AttemptLimit::Transfer(transfer), operation).await?;
+
         if let Some(links) = &self.links {
             links.confirm_membership().await?;
         }
@@ -266,13 +267,15 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
                 }
                 None => NodeError::NotLeader { group, leader: None },
             };
+
             let pause = match &error {
                 NodeError::NotLeader { leader, .. } => search.redirected(*leader, &candidates),
                 NodeError::Unknown { .. } => {
                     attempt = Attempt::Retry;
                     search.pause()
                 }
-                // Without time for a whole attempt, the caller would not learn the cause.
+                // Retry only if a whole attempt fits. One that timed out would hide from the caller that the tier is
+                // slow.
                 _ if error.is_fetching() && self.env.clock.monotonic() + FETCH_ATTEMPT_MIN < deadline => {
                     search.hint = target;
                     PAUSE_FIRST
@@ -289,12 +292,14 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
                     return Err(error);
                 }
             };
+
             // No leader accepts a write from a removed node, and the client can send it to another node at once.
             let is_hopeless =
                 matches!(limit, AttemptLimit::Transfer(_)) && self.links.as_ref().is_some_and(PeerLinks::is_removed);
             if is_hopeless || self.env.clock.monotonic() + pause >= deadline {
                 return Err(final_error(error, attempt));
             }
+
             tracing::debug!(%group, node = ?target, %error, "looking for the group's leader");
             if !pause.is_zero() {
                 self.env.sleep(pause).await;
@@ -322,6 +327,7 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
         };
         let until = Deadline::new(until);
         let mut operation = pin!(until.scope(operation));
+
         // Counted in steps, so that a pause of this process does not use up the attempt.
         let mut waited = Duration::ZERO;
         loop {
@@ -329,15 +335,18 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
             if let Ok(reply) = tokio::time::timeout(step, operation.as_mut()).await {
                 return reply;
             }
+
             waited += step;
             if begun + waited >= until.at() {
                 break;
             }
+
             let elsewhere = self.nodes.leader(group).filter(|leader| *leader != node && search.follow_once(*leader));
             if let Some(leader) = elsewhere {
                 self.cache_leader(group, Some(leader));
                 return Err(NodeError::Unknown { reason: format!("no response, and node {leader} is now the leader") });
             }
+
             if waited >= inquire_after {
                 let leader = tokio::select! {
                     biased;
@@ -346,7 +355,11 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
                 };
                 // On a full link, the voters' responses can be late too. A copy of a large write would make that worse.
                 let is_large = matches!(limit, AttemptLimit::Transfer(transfer) if !transfer.is_zero());
-                if leader.map_or(!is_large || self.env.clock.monotonic() >= deadline, |leader| leader != node) {
+                let gives_up = match leader {
+                    Some(leader) => leader != node,
+                    None => !is_large || self.env.clock.monotonic() >= deadline,
+                };
+                if gives_up {
                     search.hint = leader;
                     break;
                 }
@@ -354,6 +367,7 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
                 inquire_after = waited + INQUIRY_TIME;
             }
         }
+
         Err(NodeError::Unknown { reason: format!("no response within {waited:?}") })
     }
 
@@ -362,12 +376,14 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
         let now = self.env.clock.monotonic();
         let mut inquiries = self.inquiries.lock();
         inquiries.retain(|_, inquiry| now < inquiry.begun + INQUIRY_TIME);
+
         let inquiry = inquiries.entry((group, slow)).or_insert_with(|| {
             let mut voters = self.nodes.candidates(group);
-            // A sole voter speaks for itself.
+            // If `slow` is the only voter, query it.
             if voters.len() > 1 {
                 voters.retain(|voter| *voter != slow);
             }
+
             let queries: FuturesUnordered<_> = voters.iter().map(|voter| self.nodes.leader_at(*voter, group)).collect();
             let env = self.env.clone();
             let leader = async move {
