@@ -36,9 +36,11 @@ pub(crate) async fn deregister_stream_consumer(
     request: DeregisterStreamConsumer,
 ) -> Result<(), ApiError> {
     let found = lookup::consumer(gateway, context, &request.consumer).await?;
-    let (stream, name) = (&found.map.stream, found.consumer.name);
+    let stream = &found.map.stream;
+    let name = found.consumer.name;
     let command = DeregisterConsumer { uid: stream.uid, name, id: found.consumer.id, request: context.request_id };
     let outcome = gateway.propose(&command).await?;
+
     let changed = outcome.map_err(|rejection| match rejection {
         DeregisterConsumerError::NotBootstrapped | DeregisterConsumerError::FeatureLevel { .. } => {
             messages::cluster_below_level()
@@ -47,6 +49,7 @@ pub(crate) async fn deregister_stream_consumer(
             messages::consumer_not_found(&command.name, &stream.name, context.account)
         }
     })?;
+
     gateway.wait_for_version(changed.version).await;
     Ok(())
 }

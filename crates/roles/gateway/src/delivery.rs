@@ -1,5 +1,5 @@
-//! What the delivery of a channel needs of the cluster: its records and its progress. Nothing here is authorized,
-//! because CreateChannel was.
+//! Gives a channel's delivery its records and its stored progress. These calls need no authorization, because
+//! CreateChannel was authorized.
 
 mod status;
 
@@ -139,7 +139,8 @@ impl ChannelHandle {
                 };
             }
         };
-        // Before the clone, so that one charge covers one buffer.
+
+        // Expand before the clone, so that both share one buffer, which one charge covers.
         reply.records = reply.records.expand()?;
         let stored = reply.records.clone();
         match decrypt_records(&self.gateway, self.map.stream.uid, shard, read.holder(), &mut reply).await {
@@ -169,7 +170,9 @@ impl ChannelHandle {
         } else {
             router.horizon(&self.map.stream, [shard.group].into(), SKIP_MARGIN, self.deadline()).await?
         };
-        // In whole minutes, or a step could follow this time through a busy shard without end.
+
+        // Round down to a whole minute. Otherwise a step could chase the advancing horizon through a busy shard
+        // forever.
         let due = Minute::of(horizon);
         let mut skipped = None;
         for (counted, record) in (1..).zip(records.into_records().ok()?) {

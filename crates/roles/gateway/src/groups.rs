@@ -81,6 +81,7 @@ impl Resolved {
         gateway.refresh().await?;
         let view = gateway.view.load();
         let map = view.map.stream(self.key.stream).unwrap_or(&self.map);
+
         let start = match start {
             GroupStart::Oldest => Start::Oldest,
             GroupStart::Timestamp(time) => {
@@ -113,6 +114,7 @@ impl Resolved {
             }
             known => known?,
         };
+
         let invalid = |message: String| Err(ApiError::new(ErrorCode::InvalidArgument, message));
         if let Some(Checkpoint { sequence_number, .. }) = checkpoint {
             // Only the shard matters. The time within the number depends on another node's clock.
@@ -121,6 +123,7 @@ impl Resolved {
                 return invalid(format!("Sequence number {sequence_number} is not from {} of {stream}.", shard.id));
             }
         }
+
         if release == Release::Finish && shard.is_open() {
             gateway.refresh().await?;
             let view = gateway.view.load();
@@ -141,6 +144,7 @@ pub(crate) async fn consume(
     let group = Resolved::of(gateway, context, &request.group).await?;
     let name = request.worker_name.unwrap_or_else(|| format!("worker-{:016x}", gateway.env.random.u64()));
     let join = |create| LeaseCommand::Join { name: name.clone(), create, lease_time: request.lease_time };
+
     let joined = match group.execute(gateway, context, join(None)).await {
         Err(error) if error.code == ErrorCode::ResourceNotFound => {
             let start = group.start(gateway, context, request.start).await?;
@@ -148,6 +152,7 @@ pub(crate) async fn consume(
         }
         joined => joined?,
     };
+
     let Reply::Done(Some(worker)) = joined else { return Err(unexpected_reply()) };
     Ok(session::start(gateway, context, group, worker, request.records_max))
 }
@@ -174,6 +179,7 @@ pub(crate) async fn update(
         }
         GroupUpdate::Delete => LeaseCommand::Delete,
     };
+
     Ok(matches!(group.execute(gateway, context, command).await?, Reply::Revoked(_)))
 }
 

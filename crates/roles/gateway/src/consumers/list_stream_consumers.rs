@@ -16,7 +16,8 @@ pub(crate) async fn list_stream_consumers(
     request: ListStreamConsumers,
 ) -> Result<ListStreamConsumersOutput, ApiError> {
     let view = gateway.view.load();
-    let (keys, now) = (token_keys(&view)?, gateway.now());
+    let keys = token_keys(&view)?;
+    let now = gateway.now();
     let (map, after) = match &request.page {
         ConsumerPage::First { created } => (first_page(gateway, context, &request.stream, *created).await?, None),
         ConsumerPage::Next { token } => {
@@ -24,10 +25,12 @@ pub(crate) async fn list_stream_consumers(
             (map, Some(after))
         }
     };
+
     if matches!(map.stream.status, StreamStatus::Creating | StreamStatus::Deleting) {
         let state = convert::status(map.stream.status).as_str();
         return Err(messages::stream_not_active(&map.stream.name, context.account, state));
     }
+
     let limit = request.max_results.unwrap_or(limits::LIST_STREAM_CONSUMERS_DEFAULT);
     let (consumers, has_more) = map.consumers_after(after.as_ref(), limit);
     let last = consumers.last().map(|consumer| consumer.name.clone()).filter(|_| has_more);
@@ -35,6 +38,7 @@ pub(crate) async fn list_stream_consumers(
         let cursor = Cursor::Consumers { stream: map.stream.uid, after };
         Page { issued: now, cursor }.encrypt(keys.issuing_key(now), &*gateway.env.random)
     });
+
     let consumers = consumers.into_iter().map(|consumer| convert::consumer(context, &map, consumer)).collect();
     Ok(ListStreamConsumersOutput { consumers, next_token })
 }

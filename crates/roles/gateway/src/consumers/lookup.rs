@@ -62,6 +62,7 @@ fn find_in_view(gateway: &Gateway, context: &RequestContext, reference: &Consume
     let map = Some(gateway.view.load()).filter(|_| context.account_of(stream.account) == context.account);
     let map = map.and_then(|view| view.map.stream_named(context.account, &stream.name).cloned());
     let consumer = map.as_ref().and_then(|map| map.consumer(name)).cloned();
+
     match (reference, map, consumer) {
         (ConsumerRef::Arn(arn), Some(map), Some(consumer)) if consumer.created.as_secs() == arn.created_s => {
             Ok(Found { map, consumer })

@@ -16,8 +16,10 @@ pub(crate) async fn register_stream_consumer(
 ) -> Result<Consumer, ApiError> {
     let selector = StreamSelector { name: None, arn: Some(request.stream) };
     let map = resolve::latest_stream(gateway, context, &selector).await?;
-    let (stream, account) = (&map.stream.name, context.account);
+    let stream = &map.stream.name;
+    let account = context.account;
     change::check(context, stream, &request.tags)?;
+
     let consumer = RegisterConsumer {
         uid: map.stream.uid,
         name: request.name.clone(),
@@ -33,6 +35,7 @@ pub(crate) async fn register_stream_consumer(
         gateway.check_level(CommandKind::RegisterTaggedConsumer)?;
         gateway.propose(&tagged).await?
     };
+
     let changed = outcome.map_err(|rejection| match rejection {
         RegisterConsumerError::NotBootstrapped | RegisterConsumerError::FeatureLevel { .. } => {
             messages::cluster_below_level()
@@ -43,8 +46,10 @@ pub(crate) async fn register_stream_consumer(
         RegisterConsumerError::Limit { current, limit } => messages::consumer_limit(stream, account, current, limit),
         RegisterConsumerError::TagLimit { .. } => messages::too_many_tags(stream, account, TAGS_PER_STREAM_MAX),
     })?;
+
     gateway.wait_for_version(changed.version).await;
-    let (id, created) = (changed.version, changed.created);
+    let id = changed.version;
+    let created = changed.created;
     let consumer = CatalogConsumer { id, name: request.name, created, tags: tagged.tags };
     Ok(convert::consumer(context, &map, &consumer))
 }

@@ -21,11 +21,13 @@ pub(crate) async fn subscribe_to_shard(
     let (map, target, next) = locate(gateway, context, &request).await?;
     let shard = target.shard;
     let mut subscription = ShardSubscription::new(gateway, context, target, request.start, next);
+
     let deadline = gateway.deadline(context, gateway.options.read_timeout);
     let outcome = subscription.begin(deadline).await;
     record_subscribe(gateway, &request.consumer, &outcome);
+
     match outcome {
-        // A throttled subscription is established. It only has to wait off the consumer's earlier reads.
+        // A throttled subscription is established. It only waits until the consumer's read budget has recovered.
         Ok(()) | Err(NodeError::Throttled { .. }) => Ok(Box::new(subscription)),
         Err(error) if error.is_fetching() => Ok(Box::new(subscription)),
         Err(NodeError::NoSuchShard { .. }) => Err(messages::shard_absent(shard.id, &map.stream.name, context.account)),
@@ -63,9 +65,11 @@ async fn locate(
     if !matches!(map.stream.status, StreamStatus::Active | StreamStatus::Updating) {
         return Err(messages::stream_not_found(&map.stream.name, context.account));
     }
+
     let id = resolve::shard_id(context, &map.stream.name, &request.shard)?;
     let (map, shard) = known_shard(gateway, context, map, id).await?;
     let next = first_shown(gateway, context, &map, &shard, request.start).await?;
+
     let arn = convert::consumer(context, &map, &consumer).arn;
     let target = SubscriptionTarget { arn, consumer: consumer.id, stream: map.stream.uid, shard };
     Ok((map, target, next))

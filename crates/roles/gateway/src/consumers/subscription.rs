@@ -116,7 +116,7 @@ impl ShardSubscription {
     ///
     /// # Errors
     /// Those of [`anabranch_cluster::StorageNode::read`]. The claim has succeeded if the error is `Throttled`. After
-    /// [`NodeError::fetching`], the next read makes it.
+    /// [`NodeError::fetching`], the next read claims the slot.
     pub(crate) async fn begin(&mut self, deadline: Monotonic) -> Result<(), NodeError> {
         let request = self.request(WAIT_MIN, true);
         self.first = Some(self.reader.read(&self.gateway, request, deadline).await?);
@@ -262,7 +262,8 @@ impl ShardSubscription {
                 return self.pause(async { drop(self.gateway.view.wait(open).await) }).await;
             }
         }
-        // The event differs from those of other subscriptions if decryption has cut it, or if it has the older continuation.
+        // Use the shared encoding only if the event equals that of the other subscriptions. It differs if decryption
+        // stopped early, or if its continuation has the older form.
         let encoded = encoded.filter(|_| records.len() == count && self.continues_between_records);
         Ok(Some(SubscribeToShardEvent { trimmed, encoded, ..self.event(records) }))
     }

@@ -20,7 +20,9 @@ impl ChannelHandle {
         let mut shards: Vec<_> = self.map.shards().iter().map(|shard| (shard, cursor(shard))).collect();
         shards.retain(|(_, cursor)| cursor.stage != Stage::Finished);
         shards.sort_by_key(|(_, cursor)| cursor.since);
-        let (now, deadline) = (self.gateway.now(), self.deadline());
+
+        let now = self.gateway.now();
+        let deadline = self.deadline();
         let mut oldest = now;
         for some in shards.chunks(CONCURRENT_READS) {
             let mut reads = Vec::new();
@@ -31,9 +33,11 @@ impl ChannelHandle {
             }
             oldest = futures::future::join_all(reads).await.into_iter().flatten().fold(oldest, Timestamp::min);
         }
+
         // During an outage of the store, no step gets far enough to log an expiry. The retention may have been raised
         // since, so check every cursor that is older than the shortest one.
-        let (mut totals, horizon) = (progress.totals, now.minus(RETENTION_MIN));
+        let mut totals = progress.totals;
+        let horizon = now.minus(RETENTION_MIN);
         for (shard, cursor) in &shards {
             if self.gateway.env.clock.monotonic() >= deadline {
                 break;
@@ -41,6 +45,7 @@ impl ChannelHandle {
             if cursor.since >= horizon && cursor.next >= self.map.stream.kept_from(shard.id) {
                 continue;
             }
+
             // An old cursor alone proves no loss: the cluster may have been stopped.
             let Ok(tip) = self.probe(shard, cursor.next).await else { continue };
             let may_have_lost = match cursor.stage {
@@ -51,6 +56,7 @@ impl ChannelHandle {
                 totals.include(cursor.expiry(tip.visible_from));
             }
         }
+
         ChannelDelivery {
             lag: Duration::from_millis(now.millis_since(oldest)),
             delivered_records: totals.records,
@@ -69,11 +75,14 @@ impl ChannelHandle {
             Ok(progress) => self.status(&progress).await,
             Err(error) => return (None, Some(format!("The channel's progress cannot be read. {}", error.message))),
         };
+
         let mut problems = Vec::from_iter(status.failure.iter().map(|reason| format!("Delivery fails: {reason}.")));
         if status.failure.is_some() || status.lag > self.settings().freshness + LATE_AFTER {
-            let (lag, retention) = (status.lag.as_secs(), self.map.stream.retention.as_secs());
+            let lag = status.lag.as_secs();
+            let retention = self.map.stream.retention.as_secs();
             problems.push(format!("Delivery is {lag} s behind, and records expire after {retention} s."));
         }
+
         if let Some((from, until)) = status.expired {
             let records = match status.expired_records {
                 0 => "Records may have".to_owned(),

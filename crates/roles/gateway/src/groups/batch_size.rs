@@ -10,7 +10,8 @@ use std::time::Duration;
 
 /// A first batch fits into the lease time if each record takes less than this.
 const RECORD_TIME: Duration = Duration::from_millis(400);
-/// A larger batch has the records of the earlier ones divided by this. That bounds the share that a slow worker repeats.
+/// A batch may grow to the number of records sent so far divided by this. That bounds the share that a slow worker
+/// repeats.
 const GROWTH_DIVISOR: usize = 3;
 
 /// All leases share the growth, so that a fast worker gets few small batches for each shard.

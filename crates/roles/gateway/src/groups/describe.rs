@@ -43,9 +43,11 @@ pub(super) async fn describe_lags(
     let Reply::Group(group, leases) = resolved.query(gateway, context, query).await? else {
         return Err(unexpected_reply());
     };
+
     let checkpoints = leases.iter().filter_map(|(_, lease)| lease.position.checkpoint());
     let unread = checkpoints.map(|checkpoint| Unread::After(checkpoint.sequence_number)).collect();
     let group = group.with_leases(leases);
+
     // An older catalog would show a finished parent as an open shard.
     gateway.refresh().await?;
     let map = gateway.view.load().map.stream(resolved.key.stream).cloned().unwrap_or(resolved.map);
@@ -56,6 +58,7 @@ pub(super) async fn describe_lags(
         (ShardProgress { shard, owner, epoch: lease.epoch.0, checkpoint, lag: None }, Some(lease.position))
     });
     let shards = with_lag(gateway, context, &map, progress.collect()).await;
+
     let workers = group.workers.into_values().collect();
     let retention = map.stream.retention;
     let described = GroupDescription {

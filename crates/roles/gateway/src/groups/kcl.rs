@@ -60,9 +60,11 @@ pub(crate) async fn describe_kcl(
     gateway.refresh().await?;
     let map = resolve::served_stream(gateway, context, stream).await?;
     let LeaseTable { leases, created_millis, .. } = read_table(gateway, context, &table).await?;
+
     let shards = unfinished(&leases, &map);
     let workers: BTreeSet<String> = shards.iter().filter_map(|(progress, _)| progress.owner.clone()).collect();
     let shards = with_lag(gateway, context, &map, shards).await;
+
     Ok(GroupDescription {
         delayed_time_left: delayed_time_left(gateway, context, &map, &shards).await,
         retention: map.stream.retention,
@@ -171,6 +173,7 @@ async fn read_table(gateway: &Gateway, context: &RequestContext, table: &str) ->
         );
         return Err(ApiError::new(ErrorCode::InvalidArgument, message));
     }
+
     let mut read = Read { table: table.to_owned(), ..Read::default() };
     let mut leases = Vec::new();
     loop {
@@ -253,6 +256,7 @@ fn progress(lease: &Lease, map: &StreamMap) -> Option<Unmeasured> {
     let sequence_number =
         lease.sequence_number().filter(|number| number.epoch == shard.epoch() || predates(*number, map));
     let checkpoint = sequence_number.map(|sequence_number| Checkpoint { sequence_number, sub_sequence_number });
+
     let position = match lease.checkpoint.as_str() {
         kcl::SHARD_END => return None,
         kcl::TRIM_HORIZON => Some(Position::Counter(Counter::ZERO)),
@@ -261,6 +265,7 @@ fn progress(lease: &Lease, map: &StreamMap) -> Option<Unmeasured> {
         // LATEST has no position.
         _ => checkpoint.map(Position::Checkpoint),
     };
+
     let epoch = lease.counter.unwrap_or(0);
     Some((ShardProgress { shard: shard.id, owner: lease.owner.clone(), epoch, checkpoint, lag: None }, position))
 }

@@ -112,6 +112,7 @@ impl Reader {
                 }
                 Err(error) => Message::Failed(error),
             };
+
             let is_last = !matches!(
                 message,
                 Message::Read(_, GroupEvent::Records { .. } | GroupEvent::Unreadable(..) | GroupEvent::Trimmed(..))
@@ -119,15 +120,16 @@ impl Reader {
             if sender.send(message).await.is_err() || is_last {
                 return;
             }
-            // Not at the read: only batches that the worker gets earlier may enlarge a batch.
+
+            // Count the batch only once it is sent, so that it enlarges only batches that the worker receives after it.
             if let Some(records) = self.full_batch.take() {
                 shared.batch_size.count_full_batch(records);
             }
         }
     }
 
-    /// Reads ahead, and waits for a turn. If memory gets short meanwhile, it frees the batch and reads it again then.
-    /// It also reads again after a trim.
+    /// Reads ahead, and waits for a turn. If memory gets short meanwhile, it frees the batch and repeats the read once
+    /// it has the turn. After a trim it discards the batch and returns `None`.
     async fn read_in_turn<'s>(
         &mut self,
         shared: &'s Shared,
@@ -139,6 +141,7 @@ impl Reader {
         let kept_from = || shared.gateway.current_map(&shared.group.map).stream.kept_from(shard);
         let kept_at_read = kept_from();
         let Some(event) = self.read(not_before).await? else { return Ok(None) };
+
         let mut waiting = pin!(shared.turns.acquire());
         loop {
             if let Either::Left((turn, _)) = select(&mut waiting, pin!(env.sleep(MEMORY_CHECK))).await {
@@ -152,12 +155,15 @@ impl Reader {
                 break;
             }
         }
+
+        // Memory is short, so wait without the batch.
         drop(event);
         self.position = start;
         let mut turn = waiting.await.ok();
         if self.is_wanted.strong_count() == 0 {
             return Ok(None);
         }
+
         let event = match select(pin!(self.read(not_before)), pin!(env.sleep(TURN_MAX))).await {
             Either::Left((event, _)) => event,
             Either::Right(((), reading)) => {
@@ -179,6 +185,7 @@ impl Reader {
         let map = gateway.current_map(&group.map);
         let (map, shard) = known_shard(gateway, context, map, self.lease.shard).await?;
         let from = next_counter(gateway, context, &map, &shard, self.position).await?;
+
         let read = gateway.as_batch(ReadRequest {
             group: shard.group,
             shard: ShardKey { stream, shard: shard.id },
@@ -192,6 +199,7 @@ impl Reader {
         });
         let deadline = gateway.deadline(context, READ_WAIT + gateway.options.read_timeout);
         let reply = self.reads.read(gateway, read, deadline).await.map(|page| page.into_reply());
+
         // Throttling only paces a group. Its workers never see that as an error.
         if !matches!(reply, Err(NodeError::Throttled { .. })) {
             record_read(gateway, &map, shard.id, &reply, None);
@@ -212,10 +220,12 @@ impl Reader {
                 return Ok(None);
             }
         };
+
         if let Some(last) = reply.trimmed {
             self.position = Position::Counter(last.counter.next());
             return Ok(Some(GroupEvent::Trimmed(self.lease, TrimGap::new(shard.epoch(), last))));
         }
+
         self.full_batch = Some(reply.records.len()).filter(|count| *count >= read.records_max);
         let has_early = reply.records.first().is_some_and(|first| first.arrival < not_before);
         let mut records = encryption::decrypt_records(gateway, stream, &shard, read.holder(), &mut reply).await?;
@@ -223,6 +233,7 @@ impl Reader {
             let due = records.unpack()?.into_iter().filter(|record| record.arrival >= not_before);
             records = ReadRecords::Unpacked(due.collect());
         }
+
         assert!(reply.next >= from, "I5: a group's reader went back from {from:?} to {:?}", reply.next);
         self.position = Position::Counter(reply.next);
         if records.last().is_some() {
@@ -230,6 +241,7 @@ impl Reader {
             let millis_behind_latest = reply.millis_behind_latest;
             return Ok(Some(GroupEvent::Records { lease, records, millis_behind_latest, holder: read.holder() }));
         }
+
         // A shard is sealed before the catalog closes it, and only a closed shard can be finished.
         let is_closed = |view: &ClusterView| {
             view.map.stream(stream).and_then(|map| map.shard(shard.id)).is_none_or(|shard| !shard.is_open())

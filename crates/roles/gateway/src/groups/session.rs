@@ -120,6 +120,7 @@ async fn watch(shared: Arc<Shared>, worker: WorkerId, mut sender: mpsc::Sender<M
     let mut known = Vec::new();
     let mut lease_time = LEASE_TIME_DEFAULT;
     let mut confirmed_at = gateway.env.clock.monotonic();
+
     let error = loop {
         if sender.is_closed() {
             return;
@@ -144,6 +145,7 @@ async fn watch(shared: Arc<Shared>, worker: WorkerId, mut sender: mpsc::Sender<M
             Err(error) => break error,
         }
     };
+
     drop(sender.send(Message::Failed(error)).await);
 }
 
@@ -159,6 +161,7 @@ impl Session {
             if let Some(event) = self.pending.pop_front() {
                 return Ok(event);
             }
+
             let wait = if self.lease_time.is_some() { self.heartbeat_at - now } else { WATCH_WAIT };
             let Either::Left((Some(message), _)) = select(self.receiver.next(), pin!(env.sleep(wait))).await else {
                 continue;
@@ -181,13 +184,16 @@ impl Session {
         if self.lease_time.replace(assignment.lease_time) != Some(assignment.lease_time) {
             self.heartbeat_at = Monotonic::ZERO;
         }
+
         let share = (BATCHES_BYTES_MAX / assignment.leases.len().max(1) as u64).max(BATCH_BYTES_MIN);
         self.shared.batch_bytes_max.store(share.min(self.shared.gateway.options.event_bytes_max), Ordering::Relaxed);
+
         let assigned =
             || assignment.leases.iter().map(|(shard, lease)| (LeaseId { shard: *shard, epoch: lease.epoch }, lease));
         let held: BTreeSet<LeaseId> = assigned().map(|(id, _)| id).collect();
         let released = self.leases.extract_if(.., |id, _| !held.contains(id));
         self.pending.extend(released.map(|(id, _)| GroupEvent::Released(id)));
+
         for (id, lease) in assigned() {
             let reader = self.leases.entry(id).or_insert_with(|| {
                 self.shared.batch_size.restart(assignment.lease_time);
@@ -198,6 +204,7 @@ impl Session {
                     checkpoint,
                     start: start_of(lease.position),
                 });
+
                 let token = Arc::new(());
                 let shared = Arc::clone(&self.shared);
                 let is_wanted = Arc::downgrade(&token);
@@ -213,6 +220,7 @@ impl Session {
                 spawn(&self.shared.gateway, reader.run(self.sender.clone()));
                 Some(token)
             });
+
             if lease.is_revoked && reader.take().is_some() {
                 self.pending.push_back(GroupEvent::Revoked(id));
             }

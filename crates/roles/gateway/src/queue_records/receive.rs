@@ -22,7 +22,7 @@ const RESPONSE_BYTES_MAX: usize = 3 << 20;
 const RESPONSE_BYTES_LEAST: usize = 64 << 10;
 /// After so long, a receive turns to other groups.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(3);
-/// A wait ends so long before the request's deadline, because records claimed later would reach no worker.
+/// A wait ends this long before the request's deadline, because records claimed later would reach no worker.
 const DEADLINE_MARGIN: Duration = Duration::from_millis(100);
 /// How long decryption continues after its first failure. Each further one may wait for another node.
 const DECRYPT_TIME: Duration = Duration::from_secs(1);
@@ -50,6 +50,7 @@ async fn receive(gateway: &Gateway, context: &RequestContext, request: ReceiveQu
     let records_max = request.limit.unwrap_or(LIMIT_DEFAULT);
     let until = clock.monotonic() + request.wait.unwrap_or(WAIT_DEFAULT);
     let until = until.min(context.deadline.minus(DEADLINE_MARGIN));
+
     // Reported only if the wait ends without a readable record.
     let mut unreadable = None;
     loop {
@@ -62,6 +63,7 @@ async fn receive(gateway: &Gateway, context: &RequestContext, request: ReceiveQu
             let failure = watch.failure().map(|error| resolve::read_failed(&error));
             return failure.or(unreadable).map_or(Ok(Vec::new()), Err);
         }
+
         let is_changed =
             |view: &ClusterView| view.map.stream(key.stream).is_none_or(|map| !Arc::ptr_eq(map, &queue.map));
         let (group, leader) = tokio::select! {
@@ -70,11 +72,13 @@ async fn receive(gateway: &Gateway, context: &RequestContext, request: ReceiveQu
             found = watch.next(gateway, &queue, records_max) => found,
             _ = gateway.view.wait_within(left, is_changed) => continue,
         };
+
         let memory = gateway.options.memory.of(Holder::Stream(key.stream));
         let expected = memory.expect_response(RESPONSE_BYTES_MAX, RESPONSE_BYTES_LEAST).map_err(messages::not_yet)?;
         let settings = queue.attachment.queue().expect("the ARN is a queue's");
         let timeout_ms = millis(request.visibility_timeout.unwrap_or(settings.visibility_timeout));
         let call = Call::Receive(Receive { kind, records_max, bytes_max: expected.bytes() as u64, timeout_ms });
+
         // The group's next wait finds its new leader, or reports its failure.
         let claim = leader.queue(group, call.encode(key), false);
         let delivered = match anabranch_cluster::call_within(&gateway.env, CLAIM_TIMEOUT, claim).await {
@@ -84,6 +88,7 @@ async fn receive(gateway: &Gateway, context: &RequestContext, request: ReceiveQu
         if delivered.len() < records_max {
             watch.reset(group);
         }
+
         if !delivered.is_empty() {
             match respond(gateway, context, &queue, kind, &delivered).await {
                 Ok(records) => return Ok(records),
@@ -115,6 +120,7 @@ async fn respond(
             }
         }
     }
+
     if let Some(error) = failure {
         queue.record(gateway, &[(Metric::QueueUnreadable, (delivered.len() - plain.len()) as u64)]);
         let deadline = gateway.deadline(context, CLAIM_TIMEOUT);
@@ -123,11 +129,13 @@ async fn respond(
             return Err(error);
         }
     }
+
     let metric = if kind == Kind::Ordinary { Metric::QueueReceived } else { Metric::DeadLettersReceived };
     queue.record(gateway, &[(metric, plain.len() as u64)]);
     let handles = HandleKey::new(queue.attachment.secret().expect("the ARN is a queue's"));
     // Unlike the stream's uid, its creation time survives a restore.
     let stream = queue.map.stream.created.as_millis();
+
     let records = plain.into_iter().map(|(plain, Delivered { shard, record, delivery })| QueueRecord {
         receipt_handle: handles.issue(Handle { kind, record: (*shard, record.counter), delivery: delivery.id }),
         record_id: format!("{stream:012x}{:08x}{:016x}", shard.0, record.counter.bits()),
@@ -169,6 +177,7 @@ async fn decrypt(
         let shard = map.shard(first.shard).ok_or_else(|| messages::not_yet("the records have just expired"))?;
         let run: Vec<_> = rest.iter().take_while(|one| one.shard == shard.id).map(|one| one.record.clone()).collect();
         rest = &rest[run.len()..];
+
         let stream = map.stream.uid;
         let (records, failure) =
             encryption::decrypt_prefix(gateway, stream, shard, Holder::Stream(stream), run).await?;

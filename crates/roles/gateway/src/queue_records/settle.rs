@@ -82,6 +82,7 @@ async fn settle(
     if let Some(newest) = newest {
         queue.map = resolve::with_shard(gateway, queue.map, newest).await?;
     }
+
     let valid: Vec<Settlement> = verified.iter().flatten().copied().collect();
     let deadline = gateway.deadline(context, gateway.options.put_timeout);
     let mut replies = send(gateway, &queue, &valid, deadline).await.into_iter();
@@ -89,6 +90,7 @@ async fn settle(
     for settlement in verified {
         results.push(settlement.and_then(|_| replies.next().expect("each settlement has a result")));
     }
+
     if let Some(metric) = entries.first().and_then(|(_, action)| metric_of(kind, *action)) {
         queue.record(gateway, &[(metric, results.iter().flatten().count() as u64)]);
     }
@@ -114,6 +116,7 @@ pub(super) async fn send(
         places.into_iter().zip(own).for_each(|(place, result)| results.lock()[place] = Some(result));
         Ok(())
     };
+
     let send_rest = || {
         let map = gateway.current_map(&queue.map);
         let mut parts = BTreeMap::<GroupId, Vec<usize>>::new();
@@ -125,6 +128,7 @@ pub(super) async fn send(
         let calls: Vec<_> = parts.into_iter().map(|(group, places)| send_part(group, places)).collect();
         async { futures::future::join_all(calls).await.into_iter().collect::<Result<(), NodeError>>() }
     };
+
     let sent = gateway.view.follow_moves(&gateway.env, deadline, send_rest).await;
     let unsent = |settlement: &Settlement| match &sent {
         Err(error) => Err(failed(error)),

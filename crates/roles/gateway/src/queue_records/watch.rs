@@ -110,11 +110,13 @@ impl Watch {
             let wait = Arc::clone(self).wait(gateway.clone(), slot.group, hold);
             gateway.env.tasks.spawn_until_stopped("queue_wait", OnFailure::ShutDown, wait);
         }
+
         let place = slots.iter().position(|slot| slot.estimate.is_some())?;
         slots.rotate_left(place + 1);
         let slot = slots.back_mut()?;
         let estimate = slot.estimate.take()?;
         let leader = Arc::clone(&estimate.leader);
+
         // An old estimate still serves one receive. Otherwise a slow worker would only ever see the nearest group.
         if estimate.records > records && gateway.env.clock.monotonic() < estimate.renew_at {
             slot.estimate = Some(Estimate { records: estimate.records - records, ..estimate });
@@ -135,6 +137,7 @@ impl Watch {
                 Ok((node, decode::<usize>(&reply).map_err(malformed)?))
             }
         });
+
         let (estimate, failure) = match reply.await {
             Ok((_, 0)) => (None, None),
             Ok((leader, records)) => {
@@ -145,6 +148,7 @@ impl Watch {
         if failure.is_some() {
             env.sleep(RETRY_PAUSE).await;
         }
+
         let empty_at = (estimate.is_none() && failure.is_none()).then(|| clock.monotonic());
         self.update(group, |slot| *slot = Slot { group, estimate, is_waiting: false, failure, empty_at });
     }

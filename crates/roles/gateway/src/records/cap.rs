@@ -105,6 +105,7 @@ impl Gateway {
         let view = self.view.clone();
         let clock = Arc::clone(&self.env.clock);
         let default = self.options.stream_cap_bytes;
+
         move || {
             let view = view.load();
             let streams = caps.lock().clone();
@@ -117,6 +118,7 @@ impl Gateway {
             if used.is_empty() {
                 return String::new();
             }
+
             used.sort_by(|one, other| other.1.total_cmp(&one.1));
             let lines =
                 used.iter().take(SERIES_MAX).map(|(name, ratio)| format!("{USED}{{stream=\"{name}\"}} {ratio}\n"));

@@ -21,6 +21,7 @@ pub(super) async fn split(
     let issued = gateway.now();
     let level = gateway.view.load().feature_level;
     let compresses = level >= COMPRESSION_LEVEL;
+
     let plaintext = records.iter().filter(|(_, record)| record.partition_key.is_some());
     if compresses && plaintext.map(|(_, record)| record.data.len()).sum::<usize>() > IN_PLACE_BYTES_MAX {
         let lent = Arc::new(std::mem::take(records));
@@ -37,5 +38,6 @@ pub(super) async fn split(
             return parts;
         }
     }
+
     route::split(map, records, ids, request_id, issued, level)
 }

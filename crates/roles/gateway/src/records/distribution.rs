@@ -38,7 +38,8 @@ pub(super) struct Keys {
     lacks_key_for_auto: bool,
 }
 
-/// Splits `entries` into their keys, by position, and their records. Those get their hash keys from [`apply`].
+/// Splits `entries` into their keys, indexed by position, and their records. [`apply`] then sets the records' hash
+/// keys.
 pub(super) fn records(map: &StreamMap, entries: Vec<PutEntry>) -> (Vec<Keys>, Vec<IndexedRecord>) {
     let is_encrypted = map.active_key().is_some();
     let split = |(position, entry): (usize, PutEntry)| {

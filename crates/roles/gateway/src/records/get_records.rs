@@ -81,7 +81,7 @@ pub(crate) async fn read(
 
     let holds_end_back = reply.ended && !is_over;
     if holds_end_back && matches!(caller, Caller::Aws) {
-        // A job that stops at 0 would miss the children.
+        // Report a lag, because a client that stops at a lag of 0 would never see the children.
         reply.millis_behind_latest = reply.millis_behind_latest.max(1);
     }
     output(gateway, &map, shard, position, reply, records, is_over)
@@ -167,6 +167,7 @@ async fn stream_of(
             look().ok_or_else(gone)?
         }
     };
+
     if map.stream.account != context.account || map.stream.status == StreamStatus::Deleting {
         return Err(gone());
     }

@@ -26,12 +26,12 @@ const STALLED_AFTER: Duration = Duration::from_secs(1);
 const TARGET: Duration = Duration::from_millis(1_500);
 const WINDOW_BYTES_MIN: usize = 256 << 10;
 const FIRST_WINDOW: RateWindow = RateWindow::new(2 * WINDOW_BYTES_MIN, WINDOW_BYTES_MIN..=usize::MAX);
-/// A put of this age shows that the rate has fallen, before any reply does.
+/// A put that has been in flight this long shows that the rate has fallen, so the window drops to its minimum.
 const LATE_AFTER: Duration = Duration::from_secs(2);
-/// A group with a put of this age gets no more while the open calls hold too much memory.
+/// A group is slow once a put has been in flight this long. It is throttled while the open calls hold too much memory.
 const SLOW_AFTER: Duration = Duration::from_millis(400);
 const QUIET_BYTES_MAX: usize = 32 << 10;
-/// The smaller streams share this part of the memory limit in addition to it.
+/// Streams that hold little may together exceed the memory limit by the limit divided by this.
 const RESERVE_DIVISOR: usize = 4;
 /// The measured rate is forgotten after a pause of this length.
 const IDLE_MAX: Duration = Duration::from_secs(10);
@@ -70,11 +70,11 @@ struct State {
     sent: InFlight,
     /// The same bytes by stream.
     senders: Holdings,
-    /// A running total.
+    /// The bytes of all puts that have stored a record. Its growth during a put gives the group's rate.
     stored_bytes: usize,
     finished_at: Instant,
     overloaded_until: Instant,
-    /// Bridges the time until the next put is old enough to show that the group is still slow.
+    /// The group counts as slow until then, even if no put in flight is old enough to show it.
     slow_until: Instant,
     /// Whether the last put failed for another reason than overload.
     is_failing: bool,
@@ -119,7 +119,7 @@ impl Pacing {
         OpenCall { pacing: self, holder, bytes }
     }
 
-    /// Whether the open calls of `holder` are not among those that use up the memory.
+    /// Whether the open calls of `holder` are within its fair part of the reserve, so that a shortage is not its fault.
     fn holds_little(&self, holder: &Holder) -> bool {
         self.calls.lock().is_within_part(holder, 0, self.bytes_max / RESERVE_DIVISOR)
     }
@@ -162,6 +162,7 @@ impl Pacing {
         if is_short && pacing.is_slow_for(bytes) && !self.holds_little(holder) {
             return Err(self.reject(group, || self.calls.lock().list()));
         }
+
         if let Some(slot) = pacing.overtake(holder, bytes) {
             return Ok(slot);
         }
@@ -305,6 +306,7 @@ impl Drop for Slot {
         let mut state = self.group.state.lock();
         let took = state.sent.remove(self.number, self.bytes).map_or(Duration::ZERO, |begun| now - begun);
         state.senders.remove(&self.holder, self.bytes);
+
         state.finished_at = now;
         if took >= SLOW_AFTER {
             state.slow_until = now + TARGET;
@@ -312,11 +314,13 @@ impl Drop for Slot {
         if self.is_stored {
             state.stored_bytes += self.bytes;
         }
-        // A quick rejection says nothing about the rate.
+
+        // A quick rejection is no measurement of the rate.
         if self.is_stored || took > TARGET {
             let stored_meanwhile = state.stored_bytes - self.stored_before;
             state.window.observe(stored_meanwhile, took, TARGET);
         }
+
         drop(state);
         self.group.freed.notify_one();
     }

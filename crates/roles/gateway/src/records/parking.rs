@@ -18,7 +18,7 @@ use std::time::Duration;
 pub(super) struct Unrouted {
     pub positions: BTreeSet<usize>,
     pub permits: Vec<BacklogPermit>,
-    /// Each with the group that reported it.
+    /// The shards that rejected records as closed, each with the group that reported it.
     closed: BTreeSet<(ShardId, GroupId)>,
 }
 
@@ -41,9 +41,11 @@ impl Unrouted {
         if self.positions.is_empty() || timeout.is_zero() {
             return None;
         }
+
         let stream = &map.stream;
         let records = self.positions.len();
         tracing::debug!(stream = %stream.name, records, shards = ?self.closed, "records wait for a newer shard map");
+
         let is_rerouted = |next: &StreamMap| {
             let is_open_in = |id, group| next.shard(id).is_some_and(|shard| shard.is_open() && shard.group == group);
             next.stream.version > stream.version && !self.closed.iter().any(|&(id, group)| is_open_in(id, group))

@@ -38,6 +38,7 @@ async fn prepare(gateway: &Gateway, rejected: &Arc<PutRequest>, deadline: Monoto
         gateway.env.sleep(RETRY_DELAY).await;
         return Some(Arc::clone(rejected));
     }
+
     let mut request = PutRequest::clone(rejected);
     for item in request.items.iter_mut().filter(|item| item.records.has_plaintext()) {
         let mut records: Vec<_> = PutRecordIn::unpack(&item.records).collect();

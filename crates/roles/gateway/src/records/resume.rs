@@ -28,7 +28,8 @@ pub(crate) async fn from_number(
     Ok(Box::pin(locate(gateway, context, map, shard, start)).await?.min(next))
 }
 
-/// The first counter to read for an iterator. A restore restarts the gateways, so only older iterators need a check.
+/// The first counter to read for an iterator. A restore restarts the gateways, so only an iterator from before this
+/// gateway's start needs a check.
 pub(super) async fn from_iterator(
     gateway: &Gateway,
     context: &RequestContext,
@@ -40,6 +41,7 @@ pub(super) async fn from_iterator(
     if position.issued.plus(uptime) >= gateway.now() || position.next == Counter::END {
         return Ok(position.next);
     }
+
     // The iterator's time is not from the clock that dates the records, so only its counter can prove a restore.
     let find = |start| Box::pin(locate(gateway, context, map, shard, start));
     if position.next <= find(ReadStart::Latest).await? {

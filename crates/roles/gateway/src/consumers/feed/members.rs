@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-/// The joins and the departures of one poll. It then fits in a message of the read stream.
+/// The most joins, and the most departures, in one poll. This keeps a poll within a message of the read stream.
 const NEWS_MAX: usize = 256;
 /// A member is dismissed once it has this many pages, or more than its next read may return.
 const QUEUED_PAGES_MAX: usize = 64;
@@ -92,7 +92,7 @@ impl Members {
 
         let round = self.next_round;
         self.next_round += 1;
-        // A call that wakes the first poll could arrive before the feed exists.
+        // The first poll never waits, because a call that wakes it could arrive before the feed exists.
         Some(FeedPoll { feed, round, joined, left, waits: round > 0 && !self.has_news(), follower: None })
     }
 
@@ -113,6 +113,7 @@ impl Members {
                 woken.extend(member.waker.take());
             }
         }
+
         for id in dismissed {
             let Some(member) = self.by_id.get_mut(&id) else { continue };
             member.is_dismissed = true;
@@ -123,6 +124,7 @@ impl Members {
         if let Some(tip) = tip {
             self.by_id.range_mut(..self.unannounced).for_each(|(_, member)| member.confirmed = Some((round, tip)));
         }
+
         if now >= self.expire_at {
             self.expire_at = now + KEPT_FOR;
             self.left.extend(self.by_id.extract_if(.., |_, member| member.is_over(now)).map(|(id, _)| id));

@@ -15,7 +15,8 @@ pub(super) struct SharedPage {
 }
 
 impl SharedPage {
-    /// Without the copy, a slow reader would keep the feed's whole reply, or the charge of another reader.
+    /// Copies the records. Otherwise a slow reader would keep the feed's whole reply, or another reader's charge,
+    /// alive.
     pub fn copy_of(reply: ReadReply) -> Option<Arc<Self>> {
         let lists = reply.records.into_lists();
         let copies = lists.into_iter().map(|list| ChunkList::parse(Bytes::copy_from_slice(list.bytes())).ok());

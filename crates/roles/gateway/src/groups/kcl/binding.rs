@@ -72,7 +72,8 @@ enum Evidence {
 }
 
 impl StreamSearch<'_> {
-    /// Stores only a stream that a record or a consumer names. The last candidate may have outlived the right one.
+    /// Stores the stream only if a record or a consumer identifies it. Being the last candidate is not enough, because
+    /// the right stream may have been deleted.
     pub async fn source(&self) -> Result<Source, ApiError> {
         let stored = self.table.stream.as_deref();
         let is_stored = |map: &StreamMap| Some(map.stream.name.as_str()) == stored;

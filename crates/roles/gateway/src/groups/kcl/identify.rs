@@ -103,12 +103,14 @@ impl Caller<'_> {
             Err(error) if error.code == ErrorCode::AccessDenied => return Err(error),
             Err(_) => return Ok(None),
         };
+
         let first = browsed.records.first().map(|record| record.sequence_number);
         // A reset to a time leaves a checkpoint one step before a record.
         let next = SequenceNumber { counter: checkpoint.counter.next(), ..checkpoint };
         if first == Some(checkpoint) || first == Some(next) {
             return Ok(Some(true));
         }
+
         let is_retained = checkpoint.arrival_s > self.gateway.now().minus(map.stream.retention).as_secs();
         Ok((is_retained && (first.is_some() || browsed.is_at_tip)).then_some(false))
     }

@@ -67,6 +67,7 @@ impl ShardSearch<'_> {
             if browsed.is_at_tip || !browsed.children.is_empty() || (last.is_some() && browsed.next >= end) {
                 return Ok(last);
             }
+
             if was_empty {
                 self.caller.gateway.env.sleep(READ_PAUSE).await;
             }

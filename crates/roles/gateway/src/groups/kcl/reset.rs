@@ -31,6 +31,7 @@ impl Caller<'_> {
         self.gateway.refresh().await?;
         let map = resolve::served_stream(self.gateway, self.context, stream).await?;
         let leases = read_leases(self.gateway, self.context, table).await?;
+
         let is_owned = leases.iter().any(|lease| lease.owner.is_some());
         let quiet_until = self.gateway.env.clock.monotonic() + if is_owned { QUIET_TIME } else { Duration::ZERO };
         let identifier = identifier(&leases, &map, table)?;
@@ -38,22 +39,27 @@ impl Caller<'_> {
             let remedy = format!("has owned leases, which a reset watches for {QUIET_TIME:?}. Set a later deadline");
             return Err(rejected(ErrorCode::InvalidArgument, table, &remedy));
         }
+
         // The sequence numbers of another stream could skip records.
         if identifier.is_none() && start != GroupStart::Oldest {
             self.check_stream(&leases, &map, table).await?;
         }
+
         let filter = ShardFilter::FromTrimHorizon;
         let listed = map.list_shards(filter, None, usize::MAX, listing_time(self.gateway, filter));
         let shards: Vec<Shard> = listed.expect("the filter has no time").shards.into_iter().copied().collect();
         let checkpoints = self.checkpoints(&map, shards.clone(), start).await?;
+
         let old: LeasesByKey = leases.into_iter().map(|lease| (lease.key.clone(), lease)).collect();
         self.check_stopped(table, &old, quiet_until).await?;
+
         // Finished and deleted leases are written too. Parents come first, since KCL takes a missing parent as finished.
         let mut writes = Vec::new();
         for (shard, checkpoint) in shards.iter().zip(checkpoints) {
             writes.push(replace(table, new_lease(identifier.as_deref(), shard, checkpoint), &old));
         }
         self.write(table, &writes).await?;
+
         if identifier.is_none() {
             store_stream(self.gateway, self.context, table, map.stream.name.as_str()).await;
         }
@@ -125,6 +131,7 @@ fn identifier(leases: &[Lease], map: &StreamMap, table: &str) -> Result<Option<S
         sets.entry(lease.identifier()).or_default().push(lease.clone());
     }
     sets.retain(|_, leases| fits(leases, map));
+
     let cause = match sets.into_keys().collect::<Vec<_>>()[..] {
         [only] => return Ok(only.map(str::to_owned)),
         [] => format!("has no leases that match {stream}. Check the stream, or delete the table to start again"),

@@ -3,13 +3,13 @@
 use anabranch_types::Monotonic;
 use std::time::Duration;
 
-/// An allowance is one part in this many of the cap, within the next two bounds.
+/// An allowance is the cap divided by this, within the next two bounds.
 const ALLOWANCE_PARTS: u64 = 100;
 const ALLOWANCE_BYTES_MIN: u64 = 256 << 10;
 const ALLOWANCE_BYTES_MAX: u64 = 64 << 20;
-/// The life of a measurement that is at the cap, or not exact.
+/// How long a measurement is valid if it is at the cap, or not exact.
 pub(super) const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The life of any other measurement. It only keeps the metric current.
+/// How long any other measurement is valid. Renewing it only keeps the metric current.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 /// How long the metric shows a measurement.
 const METRIC_LIFE: Duration = Duration::from_secs(300);
