@@ -49,7 +49,8 @@ pub(crate) fn find_in<'a>(
 }
 
 fn describe<S>(context: &RequestContext, map: &StreamMap, attachment: &Attachment, settings: S) -> Attached<S> {
-    let (region, account) = (context.region.clone(), context.account);
+    let region = context.region.clone();
+    let account = context.account;
     Attached {
         name: attachment.name.clone(),
         arn: AttachmentArn { region, account, kind: attachment.kind(), id: attachment.id },

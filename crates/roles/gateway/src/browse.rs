@@ -18,7 +18,8 @@ pub(crate) fn overview(map: &StreamMap, with_details: bool) -> StreamOverview {
         limits: map.stream.limits,
         consumers: map.consumers().map(|consumer| consumer.name.clone()).collect(),
     });
-    let (name, status) = (map.stream.name.clone(), convert::status(map.stream.status));
+    let name = map.stream.name.clone();
+    let status = convert::status(map.stream.status);
     StreamOverview { name, status, mode: map.mode(), details }
 }
 

@@ -40,6 +40,7 @@ pub(crate) async fn execute(gateway: &Gateway, context: &RequestContext, command
     let sequence = &gateway.coordination.sequence;
     let deadline = gateway.deadline(context, gateway.options.put_timeout);
     let id = gateway.env.random.u128();
+
     loop {
         let after = sequence.load(Ordering::Relaxed);
         let encoded = Request::encode(id, after, &command);
@@ -52,11 +53,13 @@ pub(crate) async fn execute(gateway: &Gateway, context: &RequestContext, command
             async move { node.execute(group, encoded).await }
         });
         let reply = call.await;
+
         if let Some(slot) = slot {
             slot.finish(
                 reply.as_ref().map(|_| true).or_else(|error| if is_throttled(error) { Ok(false) } else { Err(error) }),
             );
         }
+
         let executed: Executed = decoded(reply).await.map_err(|error| throttled_or(&error, node_failed))?;
         sequence.fetch_max(executed.sequence, Ordering::Relaxed);
         match executed.reply {

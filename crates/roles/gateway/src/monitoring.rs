@@ -66,8 +66,10 @@ async fn change(
 ) -> Result<EnhancedMonitoringOutput, ApiError> {
     let map = resolve::latest_stream(gateway, context, selector).await?;
     gateway.check_level(CommandKind::SetShardMetrics)?;
+
     let command = SetShardMetrics { uid: map.stream.uid, metrics, direction, request: context.request_id };
-    let (stream, account) = (&map.stream.name, context.account);
+    let stream = &map.stream.name;
+    let account = context.account;
     let outcome = gateway.propose(&command).await?;
     let set = outcome.map_err(|rejection| match rejection {
         SetShardMetricsError::NotBootstrapped | SetShardMetricsError::FeatureLevel { .. } => {
@@ -76,6 +78,7 @@ async fn change(
         SetShardMetricsError::NoStream { .. } => messages::stream_not_found(stream, account),
         SetShardMetricsError::Status { status } => convert::not_active(stream, account, status),
     })?;
+
     gateway.wait_for_version(set.version).await;
     Ok(EnhancedMonitoringOutput { arn: convert::arn(context, &map), before: set.before, after: set.after })
 }

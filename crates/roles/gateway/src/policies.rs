@@ -42,12 +42,15 @@ pub(crate) async fn put_resource_policy(
             "Older nodes cannot evaluate a condition of this policy. Finish the cluster's upgrade, and retry",
         ));
     }
+
     let found = resource::find(gateway, context, &request.resource).await?;
-    let (stream, account) = (&found.map.stream, context.account);
+    let stream = &found.map.stream;
+    let account = context.account;
     // Older nodes cannot parse a byte order mark, and neither can many clients of GetResourcePolicy.
     let text = without_bom(&request.policy).to_owned();
     let command = SetPolicy { uid: stream.uid, consumer: found.consumer, text, request: context.request_id };
     let outcome = gateway.propose(&command).await?;
+
     let recorded = outcome.map_err(|rejection| match rejection {
         SetPolicyError::NotBootstrapped | SetPolicyError::FeatureLevel { .. } => messages::cluster_below_level(),
         SetPolicyError::NoStream { .. } => messages::stream_not_found(&stream.name, account),
@@ -61,6 +64,7 @@ pub(crate) async fn put_resource_policy(
         },
         SetPolicyError::Size { .. } => messages::invalid_policy(InvalidPolicy::Size),
     })?;
+
     gateway.wait_for_version(recorded.version).await;
     Ok(())
 }
@@ -88,7 +92,9 @@ pub(crate) async fn delete_resource_policy(
     gateway.check_level(CommandKind::RemovePolicy)?;
     gateway.refresh().await?;
     let found = resource::find(gateway, context, &request.resource).await?;
-    let (stream, account) = (&found.map.stream, context.account);
+    let stream = &found.map.stream;
+    let account = context.account;
+
     let command = RemovePolicy { uid: stream.uid, consumer: found.consumer, request: context.request_id };
     let outcome = gateway.propose(&command).await?;
     let recorded = outcome.map_err(|rejection| match rejection {
@@ -104,6 +110,7 @@ pub(crate) async fn delete_resource_policy(
             ResourceArn::Other(arn) => messages::no_resource_policy(arn),
         },
     })?;
+
     gateway.wait_for_version(recorded.version).await;
     Ok(())
 }

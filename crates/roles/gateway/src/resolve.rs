@@ -159,6 +159,7 @@ pub(crate) fn shard_read_failed(error: &NodeError, stream: &StreamName, shard: &
     let number = |counter| SequenceNumber::of_record(shard.epoch(), counter, Timestamp::EPOCH);
     let id = shard.id;
     let first = number(from);
+
     match error {
         NodeError::CorruptRecords { next, reason } => {
             // A read at this number starts after it too. KCL continues at its checkpoint, not after it.

@@ -88,6 +88,7 @@ impl<'a> Target<'a> {
     pub fn find(self, context: &RequestContext, map: &'a ShardMap) -> Result<Found<'a>, ApiError> {
         let named = |name: StreamName| Found::Stream { map: map.stream_named(context.account, &name), name };
         let of_arn = |arn: &StreamArn| map.stream_named(context.account_of(arn.account), &arn.name);
+
         Ok(match self {
             Target::Account => Found::Account,
             Target::Stream(selector) => named(resolve::stream_name(context, selector)?),

@@ -30,6 +30,7 @@ pub(crate) async fn update_local_retention(
     if local_retention.is_some() {
         gateway.view.wait_within(TIER_WAIT, |view| view.map.active_tier().is_some()).await;
     }
+
     let name = &map.stream.name;
     let command = SetLocalRetention { uid: map.stream.uid, local_retention, request: context.request_id };
     let recorded = gateway.propose(&command).await?.map_err(|rejection| match rejection {
@@ -40,6 +41,7 @@ pub(crate) async fn update_local_retention(
         }
         TierError::NotBootstrapped | TierError::FeatureLevel { .. } => messages::not_yet(&rejection),
     })?;
+
     gateway.wait_for_version(recorded.version).await;
     Ok(())
 }
@@ -49,11 +51,13 @@ pub(crate) async fn describe(gateway: &Gateway, map: &StreamMap) -> Option<Strea
     if map.stream.tiering == Tiering::Never {
         return None;
     }
+
     let deadline = gateway.env.clock.monotonic() + MEASURE_TIMEOUT;
     let call = TierCall::Measure(map.stream.uid);
     let measure =
         |group: GroupId| gateway.router.call(group, deadline, move |node| async move { node.tier(group, call).await });
     let replies = try_join_all(Vec::from_iter(map.groups().into_iter().map(measure))).await.ok();
+
     let sum = |field: fn(&TierReply) -> u64| replies.as_ref().map(|replies| replies.iter().map(field).sum());
     Some(StreamTier {
         local_retention: map.stream.tiering.local_retention(),
@@ -94,8 +98,10 @@ pub(crate) async fn give_up_tier_range(
         let message = format!("Nothing was given up, because {through} {cause}. Run `anabranch tier verify {name}`.");
         ApiError::new(ErrorCode::InvalidArgument, message)
     };
+
     let shard = map.shard(through.epoch.shard).filter(|shard| shard.epoch() == through.epoch);
     let shard = shard.ok_or_else(|| invalid("belongs to no shard of the stream"))?;
+
     let reply =
         call_leader(gateway, context, &map, shard, TierCall::GiveUp(map.stream.uid, shard.id, through.counter)).await?;
     reply

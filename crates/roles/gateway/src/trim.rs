@@ -27,6 +27,7 @@ pub(crate) async fn trim_stream(
     gateway.check_level(CommandKind::TrimStream)?;
     let uid = map.stream.uid;
     let name = &map.stream.name;
+
     let leaders = Leaders { gateway, stream: uid, deadline: gateway.deadline(context, TIMEOUT) };
     let (shards, step) = search_for(&leaders, &map, request.before).await?;
     let mut cuts: Vec<(Shard, RecordMark)> = Vec::new();
@@ -35,6 +36,7 @@ pub(crate) async fn trim_stream(
         let found = found.map_err(|error| unreadable(&map, &error))?;
         cuts.extend(some.iter().zip(found).filter_map(|(shard, cut)| Some((*shard, cut?))));
     }
+
     let command =
         anabranch_catalog::TrimStream { uid, cuts: cuts.iter().map(|(shard, cut)| (shard.id, *cut)).collect() };
     let recorded = gateway.propose(&command).await?.map_err(|rejection| match rejection {
@@ -43,6 +45,7 @@ pub(crate) async fn trim_stream(
         TrimStreamError::Protected { .. } => messages::stream_protected(name, context.account),
         TrimStreamError::NotBootstrapped | TrimStreamError::FeatureLevel { .. } => messages::not_yet(&rejection),
     })?;
+
     for some in cuts.chunks(SHARDS_AT_ONCE) {
         let hidden = try_join_all(some.iter().map(|(shard, cut)| leaders.wait_until_hidden(shard, *cut))).await;
         hidden.map_err(|error| {
@@ -86,12 +89,15 @@ async fn search_for(
             let shard =
                 shard.ok_or_else(|| invalid(format!("that number belongs to no shard of {}", map.stream.name)))?;
             let step = TrimStep::FindBelow(number.counter);
-            // Streams that were created in the same second have the same epochs.
+
+            // Require a record with exactly this number, because streams created in the same second have the same
+            // epochs.
             let found = leaders.call(shard, TrimStep::FindBelow(number.counter.next())).await;
             let found = found.map_err(|error| unreadable(map, &error))?;
             if found.is_some_and(|last| SequenceNumber::of_record(number.epoch, last.counter, last.arrival) == number) {
                 return Ok((vec![*shard], step));
             }
+
             let is_trimmed = number.counter < map.stream.kept_from(shard.id);
             let is_expired = found.is_none() && number.arrival_s <= now.minus(map.stream.retention).as_secs();
             if is_trimmed || is_expired {
@@ -141,6 +147,7 @@ pub(crate) async fn describe_trim(
         let message = format!("There is no trim {}. Pass the number that TrimStream has returned.", request.trim);
         return Err(ApiError::new(ErrorCode::InvalidArgument, message));
     }
+
     let mut nodes = Vec::new();
     for (&id, pending) in erasure.nodes.iter().filter(|(_, pending)| pending.from <= request.trim) {
         let name = view.map.node(id).map_or("", |node| node.name.as_str()).to_owned();

@@ -25,15 +25,21 @@ pub(super) async fn create(
 ) -> Result<Attachment, ApiError> {
     gateway.check_level(CommandKind::CreateAttachment)?;
     tags::rules::check(&tags, &map.stream.name, context.account)?;
-    let (kind, now) = (settings.kind(), gateway.now());
+
+    let kind = settings.kind();
+    let now = gateway.now();
     let limit = match kind {
         AttachmentKind::Queue => gateway.consumers_max(context.account),
         AttachmentKind::Channel => CHANNELS_PER_STREAM_MAX,
     };
     let starts = starts(gateway, context, map, start).await?;
-    let (uid, id, request) = (map.stream.uid, AttachmentId(gateway.env.random.u128()), context.request_id);
+
+    let uid = map.stream.uid;
+    let id = AttachmentId(gateway.env.random.u128());
+    let request = context.request_id;
     let command = CreateAttachment { uid, id, name, now, tags, settings, starts, limit, request };
     let version = commit(gateway, map, kind, &command).await?;
+
     let CreateAttachment { name, tags, settings, starts, .. } = command;
     Ok(Attachment { id, version, name, created: now, tags, settings, starts })
 }
@@ -66,7 +72,8 @@ async fn commit<C: Command<Output = Recorded, Error = AttachmentError>>(
     kind: AttachmentKind,
     command: &C,
 ) -> Result<MapVersion, ApiError> {
-    let (stream, account) = (&map.stream.name, map.stream.account);
+    let stream = &map.stream.name;
+    let account = map.stream.account;
     let recorded = gateway.propose(command).await?.map_err(|rejection| match rejection {
         AttachmentError::NotBootstrapped | AttachmentError::FeatureLevel { .. } => messages::cluster_below_level(),
         AttachmentError::NoStream { .. } => messages::stream_not_found(stream, account),
@@ -77,6 +84,7 @@ async fn commit<C: Command<Output = Recorded, Error = AttachmentError>>(
         AttachmentError::Limit { limit, .. } => messages::attachment_limit(kind, stream, limit),
         AttachmentError::TagLimit { requested, limit } => messages::too_many_attachment_tags(kind, requested, limit),
     })?;
+
     gateway.wait_for_version(recorded.version).await;
     Ok(recorded.version)
 }

@@ -24,6 +24,7 @@ pub(crate) async fn create_channel(
     if settings.kms_key.as_ref().is_some_and(|key| key.as_str().ends_with("aws/kinesis")) {
         return Err(messages::not_supported("A channel cannot use the key aws/kinesis; specify a key of the store."));
     }
+
     let map = resolve::latest_stream(gateway, context, &stream).await?;
     let destination = Destination {
         settings: &settings,
@@ -36,6 +37,7 @@ pub(crate) async fn create_channel(
     if let Err(error) = destination.check() {
         return Err(ApiError::new(ErrorCode::InvalidArgument, format!("Channel {name}: {error}.")));
     }
+
     let settings = AttachmentSettings::Channel { settings: Box::new(settings) };
     let created = change::create(gateway, context, &map, name, tags, settings, IteratorStart::Latest).await?;
     description(context, &map, &created)

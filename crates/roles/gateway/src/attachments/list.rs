@@ -32,12 +32,14 @@ fn list(
     request: &ListAttachments,
 ) -> Result<AttachmentPage, ApiError> {
     let view = gateway.view.load();
-    let (keys, now) = (token_keys(&view)?, gateway.now());
+    let keys = token_keys(&view)?;
+    let now = gateway.now();
     let after = match request.next_token.as_ref().map(|token| page::decrypt_cursor(token, keys, now)).transpose()? {
         None => None,
         Some(Cursor::Attachments { kind: listed, id, after }) if listed == kind => Some((after, id)),
         Some(_) => return Err(messages::invalid_next_token()),
     };
+
     let chosen: BTreeSet<_> = request.streams.iter().filter_map(|filter| select(&view.map, context, filter)).collect();
     let mut found: Vec<_> = (view.map.attachments(kind))
         .filter(|(map, _)| map.stream.account == context.account)
@@ -45,6 +47,7 @@ fn list(
         .filter(|(_, one)| after.as_ref().is_none_or(|(name, id)| (&one.name, one.id) > (name, *id)))
         .collect();
     found.sort_unstable_by(|(_, one), (_, other)| (&one.name, one.id).cmp(&(&other.name, other.id)));
+
     let limit = request.max_results.unwrap_or(LIST_ATTACHMENTS_MAX).min(LIST_ATTACHMENTS_MAX);
     let attachments: Vec<_> = found.iter().take(limit).map(|(map, one)| describe(context, map, one, ())).collect();
     let next_token = attachments.last().filter(|_| found.len() > limit).map(|last| {

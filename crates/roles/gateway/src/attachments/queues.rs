@@ -25,6 +25,7 @@ pub(crate) async fn create_queue(
     if timestamp.is_some() != (position == QueuePosition::AtTimestamp) {
         return Err(messages::queue_timestamp_and_position_differ());
     }
+
     let map = resolve::latest_stream(gateway, context, &stream).await?;
     let now = gateway.now();
     let oldest = map.stream.created.max(now.minus(map.stream.retention));
@@ -34,9 +35,11 @@ pub(crate) async fn create_queue(
         visibility_timeout: attributes.visibility_timeout.unwrap_or(VISIBILITY_TIMEOUT_DEFAULT),
         max_receive_count: attributes.max_receive_count.unwrap_or(MAX_RECEIVE_COUNT_DEFAULT),
     };
+
     let mut secret = [0; 32];
     gateway.env.random.fill(&mut secret);
     let settings = AttachmentSettings::Queue { settings, secret: TokenSecret::new(secret) };
+
     // Records from before `oldest` are still served after a shutdown, so it limits only the reported start.
     let start = match timestamp {
         Some(at) => IteratorStart::AtTimestamp(at),

@@ -26,7 +26,8 @@ pub(super) async fn starts(
     }
 }
 
-/// Queries each shard. The tip of one does not hold for the others of its group, which a split may have taken away.
+/// Queries each shard separately. Shards cannot share their group's tip, because a split may have moved some of them to
+/// another group.
 pub(crate) async fn first_counters(
     gateway: &Gateway,
     context: &RequestContext,

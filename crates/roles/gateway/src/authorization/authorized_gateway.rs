@@ -73,6 +73,7 @@ impl AuthorizedGateway {
         let identity = self.identify(context).inspect_err(|error| {
             self.gateway.audit(context, &format!("kinesis:{operation}"), target).finish(Outcome::of_error(error));
         })?;
+
         if let (Some(served), Some(arn)) = (&self.gateway.options.region, target.stream_arn())
             && arn.region != *served
         {
@@ -83,6 +84,7 @@ impl AuthorizedGateway {
         {
             return Err(messages::arn_of_other_region(arn, &arn.region, served));
         }
+
         if let Some(result) = self.evaluate_in_view(context, operation, &identity, target, details, false) {
             return result;
         }
@@ -116,6 +118,7 @@ impl AuthorizedGateway {
         else {
             return Ok(());
         };
+
         let stream = Found::Stream { name: map.stream.name.clone(), map: Some(map) };
         match self.denial(context, "kinesis:GetRecords", &identity, &stream, Details::default())? {
             None | Some((Denial::NotAllowed | Denial::NotAllowedBySession, _)) => Ok(()),
@@ -166,7 +169,7 @@ impl AuthorizedGateway {
         Err(error)
     }
 
-    /// Returns `None` if the action is allowed.
+    /// The reason for a denial, and the error to return. `None` if the action is allowed.
     pub(super) fn denial(
         &self,
         context: &RequestContext,
@@ -183,6 +186,7 @@ impl AuthorizedGateway {
             tracing::error!(%error, "cannot parse a resource policy: upgrade this node");
             ApiError::new(ErrorCode::InternalFailure, messages::INTERNAL_FAILURE)
         })?;
+
         let origin = context.principal.origin;
         let request = Request {
             action,
@@ -197,6 +201,7 @@ impl AuthorizedGateway {
             tags: found.tags(),
             details,
         };
+
         Ok(decide(identity.policies.as_deref(), policy.as_deref(), &request).err().map(|rejection| {
             let partition = region.partition();
             let user = request.caller_arn();

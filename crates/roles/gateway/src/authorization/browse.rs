@@ -54,6 +54,7 @@ impl BrowseService for AuthorizedGateway {
             else {
                 return Err(coordination::unexpected_reply());
             };
+
             let mut applications = Vec::new();
             for GroupSummary { key, .. } in groups {
                 let Some(map) = self.gateway.view.load().map.stream(key.stream).cloned() else { continue };
@@ -65,6 +66,7 @@ impl BrowseService for AuthorizedGateway {
                     applications.push(Application { name: key.name, is_kcl: false, stream });
                 }
             }
+
             applications.extend(self.kcl_applications(context).await?);
             Ok(applications)
         })
@@ -119,13 +121,15 @@ impl AuthorizedGateway {
     }
 
     async fn kcl_applications(&self, context: &RequestContext) -> Result<Vec<Application>, ApiError> {
-        let (mut applications, mut after) = (Vec::new(), None);
+        let mut applications = Vec::new();
+        let mut after = None;
         loop {
             let list = TableQuery::ListTables { after, limit: TABLES_PER_PAGE };
             let Some(Response::TableNames(tables, has_more)) = self.query_if_allowed(context, list).await? else {
                 return Ok(applications);
             };
             after = tables.last().cloned();
+
             for name in tables {
                 let read = Read { table: name.clone(), limit: Some(LEASES_EXAMINED), ..Read::default() };
                 if let Some(Response::Page(page)) = self.query_if_allowed(context, TableQuery::Scan(read, None)).await?

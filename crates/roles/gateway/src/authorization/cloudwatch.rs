@@ -40,7 +40,8 @@ impl MetricService for AuthorizedGateway {
 
 impl IdentityService for AuthorizedGateway {
     fn caller_arn(&self, context: &RequestContext) -> Result<String, ApiError> {
-        let (identity, partition) = (self.identify(context)?, context.region.partition());
+        let identity = self.identify(context)?;
+        let partition = context.region.partition();
         Ok(match &context.principal.session {
             Some(session) => session.arn(partition, context.account),
             None => user_arn(partition, context.account, &identity.user),

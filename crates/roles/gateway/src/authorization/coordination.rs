@@ -12,7 +12,8 @@ use anabranch_types::GroupId;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 
-/// What every call of a worker needs. With GetRecords among them, a policy that denies reading also ends running workers.
+/// The actions that every call of a worker needs. They include GetRecords, so that a policy that denies reading also
+/// ends running workers.
 pub(super) const WORKER_ACTIONS: &[&str] = &["JoinConsumerGroup", "GetRecords"];
 
 impl AuthorizedGateway {

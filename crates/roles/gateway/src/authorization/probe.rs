@@ -27,6 +27,7 @@ impl AuthorizedGateway {
                 Some((Denial::NotAllowed | Denial::NotAllowedBySession, error)) => Some(error),
                 Some((_, error)) => return Err(error),
             };
+
         let maps = self.gateway.view.load().map.streams_after(context.account, None, usize::MAX).streams;
         let mut streams = Vec::new();
         for map in &maps {
@@ -37,6 +38,7 @@ impl AuthorizedGateway {
                 streams.push(browse::overview(map, may_describe));
             }
         }
+
         match unlisted {
             Some(error) if streams.is_empty() && !may_ever(context, &identity, "kinesis:CreateStream") => Err(error),
             _ => Ok(streams),
@@ -56,6 +58,7 @@ impl AuthorizedGateway {
         if !super::served_actions().iter().any(|served| served == action) {
             return Err(unknown());
         }
+
         let (target, details) = match target {
             ActionTarget::Unnamed if may_ever(context, &identity, action) => return Ok(()),
             ActionTarget::Unnamed => (Target::Account, Details::default()),
@@ -68,6 +71,7 @@ impl AuthorizedGateway {
                 return self.authorize_on_tables(context, &[Access { action, table: Some(table), index: None }]).await;
             }
         };
+
         let view = self.gateway.view.load();
         let found = target.find(context, &view.map)?;
         let is_protected = matches!(&found, Found::Stream { map: Some(map), .. } if map.stream.is_protected);

@@ -107,7 +107,8 @@ pub(super) struct RevocableSubscription {
     context: RequestContext,
     consumer: ConsumerArn,
     events: Box<dyn Subscription>,
-    /// Outlasts the events, so that each needs neither a check nor a timer. It stays complete until a check passes.
+    /// Completes when the next check is due, and stays complete until a check passes. All events share it, so an event
+    /// needs no check or timer of its own.
     check_due: MaybeDone<BoxFuture<'static, ()>>,
 }
 

@@ -292,7 +292,8 @@ impl Kinesis for AuthorizedGateway {
             let details = Details::adding(&request.tags);
             self.authorize_with(context, "RegisterStreamConsumer", Target::StreamArn(&request.stream), details).await?;
             if !request.tags.is_empty() {
-                let (stream, name) = (Some(request.stream.clone()), Some(request.name.clone()));
+                let stream = Some(request.stream.clone());
+                let name = Some(request.name.clone());
                 let consumer = ConsumerSelector { arn: None, stream, name };
                 self.authorize_with(context, "TagResource", Target::Consumer(&consumer), details).await?;
             }
@@ -331,6 +332,7 @@ impl Kinesis for AuthorizedGateway {
                 DryRun::PutRecords(put) => (Operation::PutRecords, Target::Stream(&put.stream)),
                 DryRun::SubscribeToShard(read) => (Operation::SubscribeToShard, Target::ConsumerArn(&read.consumer)),
             };
+
             self.authorize(context, operation, target).await?;
             self.gateway.dry_run(context, request).await
         })

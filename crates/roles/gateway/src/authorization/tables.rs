@@ -54,9 +54,11 @@ impl AuthorizedGateway {
         let Some(table) = access.table else {
             return self.evaluate(context, &action, &identity, &Found::Account, details);
         };
+
         let index = access.index.map(|index| format!("/index/{index}")).unwrap_or_default();
         let path = format!("table/{table}{index}");
         self.evaluate(context, &action, &identity, &Found::Other(&path), details)?;
+
         let of_session = context.principal.session.as_ref().and_then(|session| session.policy.as_ref());
         let own = identity.policies.as_deref().unwrap_or_default();
         if !own.iter().chain(of_session).any(|policy| policy.tests_resource_tags(&action)) {

@@ -30,17 +30,20 @@ pub(crate) async fn read(gateway: &Gateway, context: &RequestContext, request: B
     let map = resolve::served_stream(gateway, context, &StreamSelector::by_name(request.stream)).await?;
     let (map, shard) = known_shard(gateway, context, map, request.shard).await?;
     let reader = ShardReader { gateway, context, map: &map, shard };
+
     let from = match request.start {
         BrowseStart::Iterator(start) => first_shown(gateway, context, &map, &shard, start).await?,
         BrowseStart::Newest(count) => reader.newest(count).await?,
         BrowseStart::Counter(counter) => counter,
     };
-    // A retry is never throttled. So only scans are paced, and a page or a record opens at once.
+
+    // A retry is never throttled. Only a scan, which continues at a counter, is sent as a first attempt and so paced.
     let attempt = if matches!(request.start, BrowseStart::Counter(_)) { Attempt::First } else { Attempt::Retry };
     let mut reply = reader.read(from, request.records_max, attempt).await?;
     let stream = map.stream.uid;
     let records =
         encryption::decrypt_records(gateway, stream, &shard, Holder::Stream(stream), &mut reply).await?.unpack()?;
+
     // A shard is sealed before it has children, and until then it reads like an idle one.
     let children = if reply.ended { map.children(shard.id).map(|child| child.id).collect() } else { Vec::new() };
     Ok(Browsed { records, range: shard.range, next: reply.next, is_at_tip: reply.millis_behind_latest == 0, children })
@@ -85,17 +88,20 @@ impl ShardReader<'_> {
     /// Finds a position with about `count` records after it. Shards cannot be read backwards, so this bisects.
     async fn newest(&self, count: usize) -> Result<Counter, ApiError> {
         let tip = first_counter(self.gateway, self.context, self.map, &self.shard, IteratorStart::Latest).await?;
+
         // Too many records follow `low`, and too few follow `high`.
         let mut low = Counter::ZERO;
         let mut high = tip;
         let mut bytes = 0;
         let recent = self.first_recent().await?;
         let mut from = recent;
+
         while bytes < SEARCH_BYTES_MAX {
             let reply = self.read(from, count, Attempt::Retry).await?;
             let records = &reply.records;
             bytes += records.counted_bytes();
             let is_enough = records.len() * 2 >= count || records.counted_bytes() * 2 >= READ_BYTES_MAX;
+
             if reply.millis_behind_latest > 0 && reply.next < tip {
                 low = records.first().map_or(from, |first| first.counter);
             } else if is_enough || from == Counter::ZERO {
@@ -106,6 +112,7 @@ impl ShardReader<'_> {
             } else {
                 high = from;
             }
+
             from = Counter::from_bits(low.bits().midpoint(high.bits())).expect("it lies between two counters");
             if from <= low {
                 break;

@@ -1,8 +1,8 @@
 //! One call rate, shared fairly between its callers.
 //!
-//! The caller with the most recent calls needs a positive balance, as a caller that is alone does. Any other may borrow
-//! up to one second of the rate: the more, the fewer calls it has had. The debt delays the busier callers, so the total
-//! keeps the rate, and each new token goes to the waiting caller that has had least.
+//! The caller with the most recent calls needs a positive balance, as a sole caller does. Any other caller may borrow
+//! up to one second of the rate, and may borrow more if it has made fewer calls. The debt delays the busier callers.
+//! The total thus stays within the rate, and each new token goes to the waiting caller with the fewest calls.
 
 use anabranch_limiter::{RateExceeded, TokenBucket};
 use anabranch_runtime::{Holder, Holding};

@@ -49,6 +49,7 @@ fn render(catalog: &ShardMap, leads: &dyn Fn(GroupId) -> bool) -> String {
     let mut retention = Gauge::new("anabranch_stream_retention_seconds", "The stream's retention period.");
     let mut consumers = Gauge::new("anabranch_stream_consumer_info", "1 for each registered consumer.");
     let mut queues = Gauge::new("anabranch_queue_info", "1 for each queue, with its stream.");
+
     for map in catalog.streams().filter(|map| map.shards().first().is_some_and(|shard| leads(shard.group))) {
         let stream = format!(r#"stream="{}""#, map.stream.name);
         for consumer in map.consumers() {
@@ -59,5 +60,6 @@ fn render(catalog: &ShardMap, leads: &dyn Fn(GroupId) -> bool) -> String {
         }
         retention.set(stream, map.stream.retention.as_secs_f64());
     }
+
     [retention, consumers, queues].map(|gauge| gauge.render()).concat()
 }

@@ -99,6 +99,7 @@ impl ShardMeters {
     /// restarts at zero when it is enabled again.
     pub fn render(&self, map: &ShardMap, now: Monotonic) -> String {
         let series = self.collect_series(map, now);
+
         let mut text = String::new();
         for metric in ShardMetric::ALL {
             let Exposed { name, kind, help } = exposed(metric);

@@ -131,6 +131,7 @@ pub(crate) fn record_read(
 ) {
     let throttled = matches!(reply, Err(NodeError::Throttled { .. }));
     record_shard(gateway, map, shard, &[(ShardMetric::ReadProvisionedThroughputExceeded, throttled.into())]);
+
     let delivered = reply.as_ref().ok().map(|reply| {
         let bytes = reply.records.counted_bytes();
         let records = reply.records.len() as u64;
@@ -143,6 +144,7 @@ pub(crate) fn record_read(
         record_shard(gateway, map, shard, &samples);
         [(Metric::GetRecordsBytes, bytes), (Metric::GetRecordsRecords, records), (Metric::GetRecordsIteratorAge, age)]
     });
+
     let samples = [(Metric::ReadThrottled, throttled.into()), (Metric::GetRecordsSuccess, reply.is_ok().into())];
     let samples =
         samples.into_iter().chain(delivered.into_iter().flatten()).map(|(metric, value)| (metric, value as f64));

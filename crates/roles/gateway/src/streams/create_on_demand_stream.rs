@@ -81,7 +81,8 @@ pub(super) fn to_api_error(
     name: &StreamName,
     rejection: &CreateOnDemandStreamError,
 ) -> ApiError {
-    let (account, region) = (context.account, &context.region);
+    let account = context.account;
+    let region = &context.region;
     let reason = match rejection {
         CreateOnDemandStreamError::NotBootstrapped | CreateOnDemandStreamError::FeatureLevel { .. } => {
             return messages::not_yet(rejection);
@@ -92,6 +93,7 @@ pub(super) fn to_api_error(
         CreateOnDemandStreamError::WarmThroughput { max } => return messages::warm_throughput_too_high(*max),
         CreateOnDemandStreamError::Stream { reason } => reason,
     };
+
     match reason {
         CreateStreamError::Exists { .. } => messages::stream_exists(name, account),
         CreateStreamError::ShardLimit { current, limit, requested } => {

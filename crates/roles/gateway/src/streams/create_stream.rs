@@ -28,10 +28,12 @@ pub(crate) async fn create_stream(
             return Err(messages::warm_throughput_of_provisioned());
         }
     }
+
     let has_settings = !request.tags.is_empty() || request.max_record_kib != CreateStream::MAX_RECORD_KIB_DEFAULT;
     if has_settings && gateway.has_level(&gateway.view.load(), CommandKind::CreateStreamWithSettings) {
         return create_with_settings(gateway, context, request).await;
     }
+
     let CreateStream { name, shard_count, mode, warm_throughput_mibps, max_record_kib, tags, distribution } = request;
     match mode {
         StreamMode::Provisioned => create_provisioned(gateway, context, &name, shard_count).await?,
@@ -39,6 +41,7 @@ pub(crate) async fn create_stream(
             create_on_demand_stream::create(gateway, context, &name, warm_throughput_mibps, distribution).await?
         }
     }
+
     // An older cluster needs a further command for each setting.
     record_size::set_for_new_stream(gateway, context, &name, max_record_kib).await?;
     tag_new_stream::tag(gateway, context, &name, tags).await
@@ -58,6 +61,7 @@ async fn create_with_settings(
             (stream, InitialMode::OnDemand { warm_mibps, stream_limit, strategy: distribution })
         }
     };
+
     check_name_free(gateway, context, &name).await?;
     let command = CreateStreamWithSettings { stream, mode, max_record_bytes: u64::from(max_record_kib) << 10, tags };
     gateway.propose(&command).await?.map_err(|rejection| match &rejection {
@@ -66,6 +70,7 @@ async fn create_with_settings(
         Rejection::TagLimit { .. } => ApiError::new(ErrorCode::InvalidArgument, rejection.to_string()),
         Rejection::NotBootstrapped | Rejection::FeatureLevel { .. } => messages::not_yet(&rejection),
     })?;
+
     show_new_stream(gateway, &name).await;
     Ok(())
 }

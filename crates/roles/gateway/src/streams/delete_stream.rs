@@ -37,9 +37,11 @@ async fn check_unused(
     if !gateway.has_level(&gateway.view.load(), obstacle) {
         return Ok(());
     }
+
     gateway.refresh().await?;
     let view = gateway.view.load();
     let map = view.map.stream_named(context.account, name).filter(|map| map.stream.status != StreamStatus::Deleting);
+
     if map.is_some_and(|map| map.stream.is_protected) {
         return Err(messages::stream_protected(name, context.account));
     }

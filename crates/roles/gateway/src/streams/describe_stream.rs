@@ -14,6 +14,7 @@ pub(crate) async fn describe_stream(
     let page = request.limit.unwrap_or(limits::DESCRIBE_STREAM_SHARDS_MAX).min(limits::DESCRIBE_STREAM_SHARDS_MAX);
     let first = map.shards().partition_point(|shard| request.after.is_some_and(|after| shard.id <= after));
     let following = &map.shards()[first..];
+
     Ok(StreamDescription {
         arn: convert::arn(context, &map),
         status: convert::status(map.stream.status),

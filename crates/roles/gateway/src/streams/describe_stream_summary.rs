@@ -12,6 +12,7 @@ pub(crate) async fn describe_stream_summary(
 ) -> Result<StreamDescriptionSummary, ApiError> {
     let map = resolve::stream(gateway, context, &request.stream).await?;
     let max_record_kib = map.stream.max_record_bytes / 1024;
+
     Ok(StreamDescriptionSummary {
         uid: map.stream.uid,
         arn: convert::arn(context, &map),

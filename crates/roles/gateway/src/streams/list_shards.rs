@@ -24,6 +24,7 @@ pub(crate) async fn list_shards(
     let view = gateway.view.load();
     let keys = token_keys(&view)?;
     let now = gateway.now();
+
     let wanted = match &request.page {
         ShardPage::First { stream, after, filter, created } => {
             let map = resolve::stream(gateway, context, stream).await?;
@@ -42,14 +43,17 @@ pub(crate) async fn list_shards(
             wanted
         }
     };
+
     if matches!(wanted.map.stream.status, StreamStatus::Creating | StreamStatus::Deleting) {
         let state = convert::status(wanted.map.stream.status).as_str();
         return Err(messages::stream_not_active(&wanted.map.stream.name, context.account, state));
     }
+
     let limit = request.max_results.unwrap_or(limits::LIST_SHARDS_DEFAULT);
     let list = (wanted.map)
         .list_shards(wanted.filter, wanted.after, limit, wanted.as_of)
         .map_err(|future| messages::shard_filter_in_future(future.moment, future.now))?;
+
     let last = list.shards.last().map(|shard| shard.id).filter(|_| list.has_more);
     let next_token = last.map(|after| {
         let PageQuery { map, filter, as_of, .. } = &wanted;

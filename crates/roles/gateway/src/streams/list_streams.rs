@@ -22,6 +22,7 @@ pub(crate) async fn list_streams(
             _ => return Err(messages::invalid_next_token()),
         },
     };
+
     let limit = request.limit.unwrap_or(limits::LIST_STREAMS_DEFAULT);
     let page = view.map.streams_after(context.account, after.as_ref(), limit);
     let last: Option<StreamName> = page.streams.last().map(|map| map.stream.name.clone());
@@ -29,6 +30,7 @@ pub(crate) async fn list_streams(
         let next = Page { issued: now, cursor: Cursor::Streams { after } };
         next.encrypt(keys.issuing_key(now), &*gateway.env.random)
     });
+
     let summary = |map: &std::sync::Arc<anabranch_catalog::StreamMap>| StreamSummary {
         arn: convert::arn(context, map),
         status: convert::status(map.stream.status),

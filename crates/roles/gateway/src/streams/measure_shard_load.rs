@@ -23,6 +23,7 @@ pub(crate) async fn measure_shard_load(
         gateway.env.sleep(SAMPLE_TIME).await;
         loads = query().await;
     }
+
     let limits = streams[0].stream.limits.nominal();
     let loads = loads.into_iter().map(|((_, shard), load)| ShardWriteLoad {
         shard,

@@ -31,6 +31,7 @@ pub(crate) async fn rebalance_stream(
         return Err(reshard::not_active(context, &stream, stream.stream.status));
     }
     reshard::check_available(gateway, stream.open_shards())?;
+
     let map = Arc::clone(&gateway.view.load().map);
     let reports = collect_reports(&gateway.router, &map, REPORT_TIMEOUT).await;
     let responsive: BTreeSet<NodeId> = reports.keys().copied().collect();
@@ -38,6 +39,7 @@ pub(crate) async fn rebalance_stream(
     if pending > 0 {
         return Ok(Rebalance { moves: Vec::new(), pending_groups: u32::try_from(pending).unwrap_or(u32::MAX) });
     }
+
     let leaders: BTreeMap<GroupId, NodeId> =
         leaders_of(&reports).into_iter().map(|(group, (node, _))| (group, node)).collect();
     let moves = rebalance_moves(&map, gateway.view.load().feature_level, &stream, &responsive, &leaders);
@@ -46,12 +48,14 @@ pub(crate) async fn rebalance_stream(
         let begun = gateway.propose(&command).await?.map_err(|rejection| to_api_error(context, &stream, &rejection))?;
         reshard::wait_for_version(gateway, begun.version).await;
     }
+
     let moving = |ShardMove { shard, group }| Some(MovingShard { shard, from: stream.shard(shard)?.group, to: group });
     Ok(Rebalance { moves: command.moves.into_iter().filter_map(moving).collect(), pending_groups: 0 })
 }
 
 fn to_api_error(context: &RequestContext, map: &StreamMap, rejection: &RebalanceStreamError) -> ApiError {
-    let (name, account) = (&map.stream.name, context.account);
+    let name = &map.stream.name;
+    let account = context.account;
     match rejection {
         RebalanceStreamError::NoStream { .. } => messages::stream_not_found(name, account),
         RebalanceStreamError::Status { status } => reshard::not_active(context, map, *status),

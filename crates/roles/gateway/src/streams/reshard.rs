@@ -139,7 +139,8 @@ fn to_api_error(context: &RequestContext, map: &StreamMap, rejection: &BeginResh
 }
 
 fn step_error(context: &RequestContext, map: &StreamMap, reason: &StepsError) -> ApiError {
-    let (name, account) = (&map.stream.name, context.account);
+    let name = &map.stream.name;
+    let account = context.account;
     match *reason {
         StepsError::NoShard { shard } => messages::shard_not_found(&shard.to_string(), name, account),
         StepsError::Closed { shard } => messages::shard_closed(shard, name, account),

@@ -83,8 +83,9 @@ async fn commit(
     retention: Duration,
 ) -> Result<(), ApiError> {
     let hours = in_hours(retention).cast_signed();
-    let (uid, request) = (map.stream.uid, context.request_id);
-    let command = SetRetention { uid, retention, direction, request };
+    let uid = map.stream.uid;
+    let command = SetRetention { uid, retention, direction, request: context.request_id };
+
     cancel_stalled_reshard(gateway, map, &command).await?;
     let outcome = gateway.propose(&command).await?;
     let recorded = outcome.map_err(|rejection| to_api_error(context, &map.stream.name, hours, &rejection))?;
@@ -109,7 +110,8 @@ async fn cancel_stalled_reshard(gateway: &Gateway, map: &StreamMap, change: &Set
 
 /// The range is checked before the stream is looked up. Source: kinesalite.
 fn parse_hours(hours: i64) -> Result<Duration, ApiError> {
-    let (min, max) = (in_hours(RETENTION_DEFAULT), in_hours(RETENTION_MAX));
+    let min = in_hours(RETENTION_DEFAULT);
+    let max = in_hours(RETENTION_MAX);
     match u64::try_from(hours) {
         Ok(hours) if hours > max => Err(messages::retention_too_long(hours, max)),
         Ok(hours) if hours >= min => Ok(Duration::from_secs(hours * HOUR_SECONDS)),
@@ -149,7 +151,8 @@ pub(crate) async fn wait_until_applied(
         let stream = view.map.stream(uid);
         view.map.version() >= recorded && stream.is_none_or(|map| map.stream.retention_changes.pending.is_none())
     };
-    let (applied, timeout) = (pin!(gateway.view.wait(is_applied)), pin!(gateway.env.sleep(wait)));
+    let applied = pin!(gateway.view.wait(is_applied));
+    let timeout = pin!(gateway.env.sleep(wait));
     if let Either::Right(_) = select(applied, timeout).await {
         tracing::info!(stream_uid = %uid, "settings change committed, but not yet applied by every group");
     }

@@ -24,12 +24,14 @@ pub(crate) async fn update_stream_mode(
     if mode == StreamMode::Provisioned && warm_throughput_mibps.is_some() {
         return Err(messages::warm_throughput_of_provisioned());
     }
+
     gateway.refresh().await?;
     gateway.check_level(CommandKind::UpdateStreamMode)?;
     if warm_throughput_mibps.is_some() {
         gateway.check_committed(context.account)?;
     }
     let map = resolve::stream(gateway, context, &stream).await?;
+
     let command = ModeCommand {
         uid: map.stream.uid,
         mode,
@@ -40,7 +42,9 @@ pub(crate) async fn update_stream_mode(
         request: context.request_id,
     };
     let outcome = gateway.propose(&command).await?;
-    let (name, account) = (&map.stream.name, context.account);
+
+    let name = &map.stream.name;
+    let account = context.account;
     let recorded = outcome.map_err(|rejection| match rejection {
         ModeError::NotBootstrapped | ModeError::FeatureLevel { .. } => messages::not_yet(rejection),
         ModeError::NoStream { .. } => messages::stream_not_found(name, account),
@@ -53,6 +57,7 @@ pub(crate) async fn update_stream_mode(
         ModeError::Attached { name: attached } => messages::stream_has_attachment(name, account, &attached),
         ModeError::TooOften { .. } => messages::stream_limit(name, account, &rejection.to_string()),
     })?;
+
     gateway.wait_for_version(recorded.version).await;
     Ok(())
 }
@@ -67,6 +72,7 @@ pub(crate) async fn update_stream_warm_throughput(
     // Like AWS, check this before looking up the stream.
     gateway.check_committed(context.account)?;
     let map = resolve::stream(gateway, context, &request.stream).await?;
+
     let warm_mibps = request.warm_throughput_mibps;
     let command = UpdateWarmThroughput { uid: map.stream.uid, warm_mibps, request: context.request_id };
     let outcome = gateway.propose(&command).await?;
@@ -77,6 +83,7 @@ pub(crate) async fn update_stream_warm_throughput(
         WarmError::Mode { .. } => messages::warm_throughput_of_provisioned(),
         WarmError::WarmThroughput { max } => messages::warm_throughput_too_high(max),
     })?;
+
     gateway.wait_for_version(recorded.version).await;
     let warm_throughput = convert::warm_throughput(warm_mibps, &map);
     Ok(UpdateStreamWarmThroughputOutput { arn: convert::arn(context, &map), warm_throughput })
@@ -89,8 +96,13 @@ pub(crate) async fn update_stream_record_distribution_strategy(
 ) -> Result<(), ApiError> {
     let map = resolve::latest_stream(gateway, context, &request.stream).await?;
     gateway.check_level(CommandKind::SetDistribution)?;
-    let (uid, strategy) = (map.stream.uid, request.distribution);
-    let command = SetDistribution { uid, strategy, now: gateway.now(), request: context.request_id };
+
+    let command = SetDistribution {
+        uid: map.stream.uid,
+        strategy: request.distribution,
+        now: gateway.now(),
+        request: context.request_id,
+    };
     let recorded = gateway.propose(&command).await?.map_err(|rejection| match rejection {
         SetDistributionError::NoStream { .. } => messages::stream_not_found(&map.stream.name, context.account),
         SetDistributionError::Status { status } => reshard::not_active(context, &map, status),
@@ -99,6 +111,7 @@ pub(crate) async fn update_stream_record_distribution_strategy(
             messages::not_yet(rejection)
         }
     })?;
+
     gateway.wait_for_version(recorded.version).await;
     Ok(())
 }

@@ -16,6 +16,7 @@ pub(crate) async fn update_shard_count(
 ) -> Result<UpdateShardCountOutput, ApiError> {
     let map = reshard::current_stream(gateway, context, &request.stream).await?;
     reshard::check_available(gateway, map.open_shards())?;
+
     let command = Command {
         uid: map.stream.uid,
         target: request.target,
@@ -23,6 +24,7 @@ pub(crate) async fn update_shard_count(
         shard_limit: gateway.options.shards_max,
         request: context.request_id,
     };
+
     // AWS's rules apply until every node supports custom ones.
     let supports_custom_rules = gateway.has_level(&gateway.view.load(), CommandKind::ScaleStream);
     let rules = if supports_custom_rules { gateway.options.scaling } else { ScalingRules::AWS };
@@ -31,6 +33,7 @@ pub(crate) async fn update_shard_count(
     } else {
         gateway.propose(&ScaleStream { call: command, rules }).await?
     };
+
     match begun {
         Ok(begun) => {
             reshard::wait_for_version(gateway, begun.version).await;
@@ -49,7 +52,8 @@ fn to_api_error(
     rules: ScalingRules,
     rejection: &CommandError,
 ) -> ApiError {
-    let (name, account) = (&map.stream.name, context.account);
+    let name = &map.stream.name;
+    let account = context.account;
     match rejection {
         CommandError::NotBootstrapped | CommandError::FeatureLevel { .. } => messages::not_yet(rejection),
         CommandError::NoStream { .. } => messages::stream_not_found(name, account),

@@ -60,7 +60,9 @@ pub(super) async fn change(
     change: TagChange,
 ) -> Result<(), ApiError> {
     let map = resolve::latest_stream(gateway, context, selector).await?;
-    let (uid, name, request) = (map.stream.uid, &map.stream.name, context.request_id);
+    let uid = map.stream.uid;
+    let name = &map.stream.name;
+    let request = context.request_id;
     match change {
         TagChange::Add { tags } => {
             check(context, name, &tags)?;
@@ -85,13 +87,16 @@ async fn change_consumer(
     gateway.refresh().await?;
     let selector = ConsumerSelector { arn: Some(arn.clone()), stream: None, name: None };
     let found = lookup::consumer(gateway, context, &selector).await?;
-    let (stream, consumer) = (&found.map.stream, found.consumer);
+    let stream = &found.map.stream;
+    let consumer = found.consumer;
+
     match &change {
         TagChange::Add { tags } => check(context, &stream.name, tags)?,
         TagChange::Remove { keys } => rules::check_keys(keys, &stream.name, context.account)?,
     }
-    let (uid, request) = (stream.uid, context.request_id);
-    let command = TagConsumer { uid, name: consumer.name, id: consumer.id, change, request };
+
+    let command =
+        TagConsumer { uid: stream.uid, name: consumer.name, id: consumer.id, change, request: context.request_id };
     propose(gateway, &command).await?.map_err(|rejection| match rejection {
         TagConsumerError::NoStream { .. } | TagConsumerError::NoConsumer { .. } => {
             messages::consumer_arn_not_found(arn)

@@ -70,12 +70,14 @@ pub(crate) fn decrypt(purpose: Purpose, text: &str, keys: &TokenKeys, now: Times
     if token.len() < HEAD + NONCE_LEN + TAG || token[0] != VERSION {
         return Err(InvalidToken.into());
     }
+
     let id = u32::from_le_bytes(token[1..HEAD].try_into().expect("four bytes"));
     let key = match keys.find(id, now) {
         KeyLookup::Valid(key) => key,
         KeyLookup::Expired { issued_until } => return Err(KeyExpired { issued_until }.into()),
         KeyLookup::Unknown => return Err(InvalidToken.into()),
     };
+
     let aad = associated(purpose, &token[..HEAD]);
     let nonce = Nonce::try_assume_unique_for_key(&token[HEAD..HEAD + NONCE_LEN]).map_err(|_| InvalidToken)?;
     let mut encrypted = token[HEAD + NONCE_LEN..].to_vec();

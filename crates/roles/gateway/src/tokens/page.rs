@@ -87,6 +87,7 @@ impl Page {
                 contents.put_slice(after.as_str().as_bytes());
             }
         }
+
         cipher::encrypt(Purpose::Page, &contents, key, random)
     }
 
@@ -98,6 +99,7 @@ impl Page {
         if rest.remaining() < 10 || rest.get_u8() != VERSION {
             return Err(InvalidToken.into());
         }
+
         let kind = rest.get_u8();
         let issued = Timestamp::from_millis(rest.get_u64_le());
         let cursor = match kind {
