@@ -14,6 +14,7 @@ mod retention;
 mod streams;
 
 use crate::catalog::Catalog;
+use crate::stream::StreamMap;
 
 /// An invariant does not hold: the catalog must not be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -66,6 +67,11 @@ impl Catalog {
             && [counters.next_group.0, token_key].into_iter().all(|next| next <= NARROW_MAX);
         ensure(has_room, "no counter is near overflow", || format!("{counters:?}, token key {token_key}"))
     }
+}
+
+/// Checks I6 for one stream, in time proportional to its shards.
+pub(crate) fn check_tiling(stream: &StreamMap) -> Result<(), Violation> {
+    streams::tiling(stream)
 }
 
 /// A bootstrap's node id can be as high as 2^63. All other counters start at 1.

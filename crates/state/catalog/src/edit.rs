@@ -101,16 +101,25 @@ impl<'a> Edit<'a> {
     }
 
     pub fn put_cluster(&mut self, cluster: Cluster) {
+        debug_assert!(
+            self.catalog.cluster.as_ref().is_none_or(|old| old.feature_level <= cluster.feature_level),
+            "D15: the feature level never falls"
+        );
         self.put(RowKey::Cluster, &cluster);
         self.catalog.cluster = Some(cluster);
     }
 
     pub fn put_token_keys(&mut self, keys: TokenKeys) {
+        debug_assert!(
+            self.catalog.token_keys.as_ref().is_none_or(|old| old.current.id < keys.current.id),
+            "the ids of token keys rise"
+        );
         self.put(RowKey::TokenKeys, &keys);
         self.catalog.token_keys = Some(keys);
     }
 
     pub fn put_node(&mut self, node: Node) {
+        debug_assert!(node.id < self.catalog.counters.next_node, "node ids are below their counter");
         self.put(RowKey::Node(node.id), &node);
         Arc::make_mut(&mut self.map().nodes).insert(node.id, node);
     }
@@ -129,6 +138,12 @@ impl<'a> Edit<'a> {
     }
 
     pub fn put_group(&mut self, group: Group) {
+        debug_assert!(group.id < self.catalog.counters.next_group, "group ids are below their counter");
+        debug_assert!(
+            group.replicas.iter().filter(|replica| replica.state.is_changing()).count() <= 1,
+            "at most one replica is joining or leaving: {group:?}"
+        );
+
         self.put(RowKey::Group(group.id), &group);
         if self.catalog.map.is_data_group(group.id) {
             self.catalog.shard_counts.open_by_group.entry(group.id).or_insert(0);
@@ -157,6 +172,7 @@ impl<'a> Edit<'a> {
     }
 
     pub fn remove_group(&mut self, group: GroupId) {
+        debug_assert!(!self.catalog.map.holds_shards(group), "I1: only a group without shards is removed");
         self.delete(RowKey::Group(group));
         self.catalog.shard_counts.open_by_group.remove(&group);
         Arc::make_mut(&mut self.map().groups).remove(&group);
@@ -276,6 +292,10 @@ impl<'a> Edit<'a> {
     }
 
     pub fn remove_node(&mut self, node: NodeId) {
+        debug_assert!(
+            self.catalog.map.groups().all(|group| group.replica_on(node).is_none()),
+            "only a node without replicas is removed"
+        );
         self.put_node_limits(node, NodeLimits::Off);
         self.change_erasure(|erasure| drop(erasure.nodes.remove(&node)));
         self.delete(RowKey::Node(node));
@@ -302,6 +322,10 @@ impl<'a> Edit<'a> {
     }
 
     pub fn put_floor(&mut self, account: AccountId, name: StreamName, floor: CreatedFloor) {
+        debug_assert!(
+            self.catalog.floors.get(&(account, name.clone())).is_none_or(|old| old.created_s <= floor.created_s),
+            "D5: the floor of a stream name never falls"
+        );
         self.put(RowKey::CreatedFloor(account, name.clone()), &floor);
         self.catalog.floors.insert((account, name), floor);
     }
@@ -334,6 +358,7 @@ impl<'a> Edit<'a> {
     pub fn change_recovery(&mut self, change: impl FnOnce(&mut Recovery)) {
         let mut recovery = Recovery::clone(&self.catalog.map.recovery);
         change(&mut recovery);
+        debug_assert!(recovery.generation >= self.catalog.map.recovery.generation, "I3: the generation never falls");
         self.put(RowKey::Recovery, &recovery);
         self.map().recovery = Arc::new(recovery);
     }

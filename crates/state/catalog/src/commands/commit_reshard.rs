@@ -113,6 +113,7 @@ impl Gated for CommitReshard {
             return Err(CommitReshardError::Time { at });
         }
 
+        debug_assert!(endings.values().all(|ending| ending.closed <= at), "I4: parents end before their children open");
         let after = stream.with_shards(shards_after(&stream, round, &endings, at)).with_round(None);
         let status = if stream.scaling().is_some() { StreamStatus::Updating } else { StreamStatus::Active };
         let after = after.with_stream(Stream { status, ..stream.stream.clone() });

@@ -2,6 +2,7 @@
 
 use crate::apply::Apply;
 use crate::catalog::Catalog;
+use crate::check::check_tiling;
 use crate::commands::declare::{command, encoded};
 use crate::edit::Edit;
 use crate::feature_level::DELETED_STREAMS_LEVEL;
@@ -168,6 +169,7 @@ impl Apply for CreateStream {
             tiering: edit.catalog().map.tiering_of_new_streams(),
         };
         edit.add_stream(stream, shards);
+        debug_assert_eq!(edit.catalog().map.stream(uid).map(|map| check_tiling(map)), Some(Ok(())));
         Ok(StreamCreated { uid, version })
     }
 }

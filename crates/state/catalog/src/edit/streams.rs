@@ -1,6 +1,7 @@
 //! Adds, replaces and removes a stream together with its dependent rows.
 
 use super::Edit;
+use crate::check::check_tiling;
 use crate::rows::RowKey;
 use crate::stream::encryption::EncryptionSetting;
 use crate::stream::shard::Shard;
@@ -34,11 +35,13 @@ impl Edit<'_> {
         }
         self.add_stream(restored.stream.clone(), restored.shards().to_vec());
         let added = Arc::clone(self.catalog.map.stream(uid).expect("added above"));
-        self.replace_stream(&added, restored);
+        // An image may be invalid, and is checked only after a trial of this change. It must reach no assertion.
+        self.write_stream(&added, restored);
     }
 
     /// Changes a stream's status. Writes one row, regardless of the number of shards.
     pub fn set_status(&mut self, current: &StreamMap, status: StreamStatus) {
+        debug_assert_ne!(current.stream.status, StreamStatus::Deleting, "a deletion is final");
         let stream = Stream { status, version: self.next_version(), ..current.stream.clone() };
         self.put(RowKey::Stream(stream.uid), &stream);
         self.map().streams.put(Arc::new(current.with_stream(stream)));
@@ -46,6 +49,17 @@ impl Edit<'_> {
 
     /// Replaces `before` with `after`. Writes the stream's row and every dependent row that differs.
     pub fn replace_stream(&mut self, before: &StreamMap, after: StreamMap) {
+        debug_assert_eq!(
+            self.catalog.map.stream(after.stream.uid).map(|current| current.stream.version),
+            Some(before.stream.version),
+            "only the current version of a stream is replaced"
+        );
+        debug_assert_stream_change(before, &after);
+        debug_assert_shard_change(before, &after);
+        self.write_stream(before, after);
+    }
+
+    fn write_stream(&mut self, before: &StreamMap, after: StreamMap) {
         let version = self.next_version();
         let after = after.with_stream(Stream { version, ..after.stream.clone() });
         let uid = after.stream.uid;
@@ -144,6 +158,7 @@ impl Edit<'_> {
 
     /// Removes a stream and all of its dependent rows.
     pub fn remove_stream(&mut self, gone: &StreamMap) {
+        debug_assert_eq!(gone.stream.status, StreamStatus::Deleting, "D8: a stream is removed only by its deletion");
         let uid = gone.stream.uid;
         self.delete(RowKey::Stream(uid));
         if gone.stream.tiering != Tiering::Never {
@@ -192,5 +207,36 @@ impl Edit<'_> {
 
         self.catalog.shard_counts.remove(gone);
         self.map().streams.remove(uid);
+    }
+}
+
+/// The rules between two versions of a stream. [`crate::Catalog::check`] sees only one version.
+fn debug_assert_stream_change(before: &StreamMap, after: &StreamMap) {
+    let old = &before.stream;
+    let new = &after.stream;
+    debug_assert!(old.status != StreamStatus::Deleting || new.status == old.status, "a deletion is final");
+    debug_assert!(new.next_shard >= old.next_shard, "shard ids are never reused");
+    debug_assert!(new.retention_changes.last >= old.retention_changes.last, "I11: retention changes keep their order");
+    debug_assert!(after.encryption().keys.len() >= before.encryption().keys.len(), "I2: a stream keeps its data keys");
+
+    let keeps_cut = |shard: &Shard| new.kept_from(shard.id) >= old.kept_from(shard.id);
+    debug_assert!(new.cuts == old.cuts || after.shards().iter().all(keeps_cut), "trimmed records never return");
+}
+
+/// The rules between two versions of a stream's shards. It walks them only if the command has rebuilt them.
+fn debug_assert_shard_change(before: &StreamMap, after: &StreamMap) {
+    if !cfg!(debug_assertions) || after.shares_shards_of(before) {
+        return;
+    }
+
+    debug_assert_eq!(check_tiling(after), Ok(()));
+    for old in before.shards() {
+        let Some(new) = after.shard(old.id) else {
+            debug_assert!(!old.is_open(), "I1: only a closed shard is removed: {old:?}");
+            continue;
+        };
+        debug_assert_eq!(new.epoch(), old.epoch(), "I2: a shard keeps its sequence numbers");
+        debug_assert_eq!(new.range, old.range, "I4: a shard keeps its hash keys");
+        debug_assert!(old.is_open() || new.closed == old.closed, "I4: the end of a shard is final: {new:?}");
     }
 }
