@@ -232,10 +232,18 @@ impl Epochs {
             return Ok(());
         }
 
+        debug_assert!(keeps_epochs(&self.state.lock().synced, &table), "an epoch on disk never falls");
         file.write(&table)?;
         self.state.lock().synced = table;
         Ok(())
     }
+}
+
+/// Whether no epoch is lower in `new` than in `old`. The epochs of a removed peer may be missing.
+fn keeps_epochs(old: &Table, new: &Table) -> bool {
+    old.peers
+        .iter()
+        .all(|(peer, old)| new.peers.get(peer).is_none_or(|new| new.own >= old.own && new.remembered >= old.remembered))
 }
 
 impl fmt::Debug for Epochs {

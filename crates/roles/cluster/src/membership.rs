@@ -252,6 +252,11 @@ fn next_step(row: &GroupRow, status: &GroupStatus) -> Option<Step> {
         // Report only committed changes: a report leads to data being deleted.
         return None;
     }
+
+    debug_assert!(
+        row.replicas.iter().all(|replica| is_staying(replica.state) || !voters.contains(&replica.id)),
+        "I1: a replica loses its vote before it is removed"
+    );
     row.replicas.iter().find_map(|replica| match replica.state {
         ReplicaState::Joining if voters.contains(&replica.id) => Some(Step::ReportJoined(replica.id)),
         // A leader with a stale view may have re-added a retired replica.

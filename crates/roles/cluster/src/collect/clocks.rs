@@ -51,6 +51,10 @@ impl AgreedTime {
         let proofs = Vec::from_iter(witnesses.map(|one| one.shown.min(one.stamped.minus(one.delay.deletion))));
         let voters = count - (times.len() - proofs.len());
         let proven = reached_by_majority(proofs, voters).map(|time| time.min(now.minus(stepped)));
+        debug_assert!(
+            times.iter().filter(|one| one.stamped >= now).count() >= majority(count),
+            "I11: a majority of clocks has reached the agreed time"
+        );
         Some(AgreedTime { now, stepped, proven })
     }
 }
@@ -110,6 +114,7 @@ fn counted_nodes(voters: &BTreeSet<NodeId>, present: BTreeSet<NodeId>) -> BTreeS
 
 /// The latest time that more than half of `count` clocks have reached, given the known `readings`.
 fn reached_by_majority(mut readings: Vec<Timestamp>, count: usize) -> Option<Timestamp> {
+    debug_assert!(readings.len() <= count, "I11: each clock counts at most once");
     readings.sort_unstable_by_key(|time| Reverse(*time));
     readings.get(majority(count) - 1).copied()
 }

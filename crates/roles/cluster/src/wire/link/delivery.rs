@@ -110,6 +110,7 @@ impl Delivery {
         let Some(ping) = std::iter::from_fn(|| self.pings.pop_front_if(|ping| ping.number <= number)).last() else {
             return;
         };
+        debug_assert!((self.delivered..=self.sent).contains(&ping.position), "delivery advances within the sent bytes");
         self.delivered = ping.position;
         while self.in_transit.pop_front_if(|(end, _)| *end <= ping.position).is_some() {}
         let window = self.window.get_or_insert(WINDOW);

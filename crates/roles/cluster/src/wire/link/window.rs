@@ -33,12 +33,15 @@ impl Window {
     }
 
     pub fn add_message(&mut self, bytes: usize) {
+        debug_assert!(self.is_open(), "a message starts only in an open window");
         self.costs.push_back(bytes + OVERHEAD_BYTES);
         self.total += bytes + OVERHEAD_BYTES;
+        debug_assert!(self.costs.len() < MESSAGES_MAX, "a window fits in its stream's queue");
     }
 
     pub fn add_response(&mut self) {
         self.total -= self.costs.pop_front().unwrap_or(0);
+        debug_assert_eq!(self.total == 0, self.costs.is_empty(), "the total is the sum of the costs");
     }
 }
 

@@ -119,6 +119,8 @@ impl Writer {
                 part.advance(written);
             }
         }
+
+        debug_assert_eq!(self.queue_bytes, 0, "an empty queue has no bytes");
         Pin::new(stream).poll_flush(cx)
     }
 }
