@@ -225,5 +225,6 @@ impl Session {
                 self.pending.push_back(GroupEvent::Revoked(id));
             }
         }
+        debug_assert_eq!(self.leases.len(), held.len(), "I7: a worker holds only its assigned leases");
     }
 }

@@ -238,6 +238,7 @@ impl GroupPacing {
     fn send(self: &Arc<Self>, state: &mut State, holder: &Holder, bytes: usize, now: Instant) -> Slot {
         let number = state.sent.add(bytes, now);
         state.senders.add(holder, bytes);
+        debug_assert_eq!(state.senders.total(), state.sent.bytes, "each sent byte has one holder");
         Slot {
             group: Arc::clone(self),
             holder: holder.clone(),
@@ -272,7 +273,10 @@ impl InFlight {
     /// Returns the put's start.
     fn remove(&mut self, number: u64, bytes: usize) -> Option<Instant> {
         self.bytes -= bytes;
-        self.begun.remove(&number)
+        let begun = self.begun.remove(&number);
+        debug_assert!(begun.is_some(), "a put is removed once");
+        debug_assert!(!self.begun.is_empty() || self.bytes == 0, "D16: each put returns the bytes that it added");
+        begun
     }
 
     fn oldest_age(&self, now: Instant) -> Duration {
@@ -306,6 +310,7 @@ impl Drop for Slot {
         let mut state = self.group.state.lock();
         let took = state.sent.remove(self.number, self.bytes).map_or(Duration::ZERO, |begun| now - begun);
         state.senders.remove(&self.holder, self.bytes);
+        debug_assert_eq!(state.senders.total(), state.sent.bytes, "each sent byte has one holder");
 
         state.finished_at = now;
         if took >= SLOW_AFTER {

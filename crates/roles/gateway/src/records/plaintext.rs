@@ -47,6 +47,7 @@ async fn prepare(gateway: &Gateway, rejected: &Arc<PutRequest>, deadline: Monoto
             records[index] = encrypted;
         }
         item.records = records.into_iter().collect();
+        debug_assert!(!item.records.has_plaintext(), "a put to an encrypted stream is resent without plaintext");
     }
     Some(Arc::new(request))
 }

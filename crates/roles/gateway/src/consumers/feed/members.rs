@@ -88,6 +88,7 @@ impl Members {
         let mut new = self.by_id.range(self.unannounced..);
         let joined = new.by_ref().take(NEWS_MAX).map(|(id, member)| (*id, member.read)).collect();
         self.unannounced = new.next().map_or(self.next_id, |(id, _)| *id);
+        debug_assert!(self.unannounced <= self.next_id, "the next member to join is still to be announced");
         let left = self.left.split_off(self.left.len().saturating_sub(NEWS_MAX));
 
         let round = self.next_round;
@@ -161,6 +162,7 @@ impl Member {
 
     /// Returns whether it has queued the page and has space for another.
     fn push(&mut self, page: &Arc<SharedPage>, is_shared: bool, now: Monotonic) -> bool {
+        debug_assert!(!self.is_dismissed, "a dismissed member gets no later page");
         if self.memory.is_short() {
             return false;
         }

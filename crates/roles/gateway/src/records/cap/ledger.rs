@@ -75,6 +75,9 @@ impl Ledger {
 
     /// An incomplete measurement assumes that everything sent was stored. Otherwise a slow link would lift the cap.
     pub fn record(&mut self, mut new: Measurement) {
+        debug_assert!(new.sent_before <= self.sent_bytes, "the sent bytes never fall");
+        debug_assert!(self.last.is_none_or(|last| last.sent_before <= new.sent_before), "measurements never overlap");
+
         if let Some(last) = self.last.filter(|_| new.accuracy == Accuracy::Incomplete) {
             new.bytes = new.bytes.max(last.bytes.saturating_add(new.sent_before - last.sent_before));
         }

@@ -26,6 +26,7 @@ impl Holdings {
     }
 
     pub fn remove(&mut self, holder: &Holder, bytes: usize) {
+        debug_assert!(bytes <= *self.by_holder.get(holder).unwrap_or(&0), "I15: a holder returns only its own bytes");
         self.total -= bytes;
         if let Some(held) = self.by_holder.get_mut(holder) {
             *held -= bytes;
@@ -33,6 +34,7 @@ impl Holdings {
                 self.by_holder.remove(holder);
             }
         }
+        debug_assert_eq!(self.total == 0, self.by_holder.is_empty(), "the total is the sum of the holdings");
     }
 
     /// Whether `holder` with `more` bytes is within its fair part of `limit`. False for the largest holder, and for one
