@@ -54,6 +54,7 @@ pub fn messages(bytes: &Bytes) -> Vec<Bytes> {
         let request = request.map(|(envelope, request)| append_request(envelope, kind, request).into_bytes());
         [request, decode_append_response(bytes.clone(), kind).map(|response| append_response(kind, &response))]
     });
+
     let transfer = decode_transfer_request(bytes.clone());
     let others = [
         transfer.map(|(envelope, request)| transfer_request(envelope, &request)),
@@ -64,6 +65,7 @@ pub fn messages(bytes: &Bytes) -> Vec<Bytes> {
         reencode_page_fetch(bytes),
         decode_positions_request(bytes.clone()).map(|(envelope, positions)| positions_request(envelope, &positions)),
     ];
+
     let all: Vec<Result<Bytes, MessageError>> = votes.chain(appends).chain(others).collect();
     all.into_iter().flatten().collect()
 }

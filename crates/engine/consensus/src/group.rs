@@ -113,22 +113,14 @@ impl Group {
     ) -> Result<Self, StartError> {
         let mut config = options.raft_config(&format!("group-{id}"))?;
         Arc::make_mut(&mut config).enable_elect = forked.is_none();
+
         let unreadable = |reason: String| StartError::Unreadable { group: id, reason };
         let flushed = machine.applied().last;
         check_log(&log, flushed).await.map_err(unreadable)?;
         let machine = MachineAdapter::new(machine, log.clone());
-        let (mut outgoing, mut incoming) = (None, None);
-        if let Some(snapshots) = &options.snapshots {
-            let applied_index = machine.applied().last.map(|last| last.index);
-            let to_clear = snapshots.clone();
-            let cleared = anabranch_runtime::blocking(move || clear(&to_clear, id, applied_index)).await;
-            let staged = cleared.map_err(std::io::Error::other).flatten();
-            let staged = staged.map_err(|error| unreadable(error.to_string()))?;
-            let (copies, pages) = (Box::new(machine.copies()), machine.pages());
-            let sender = Outgoing::new(id, replica, snapshots.clone(), log.clone(), copies, pages.clone());
-            let receiver = Incoming::new(id, replica, snapshots.clone(), Arc::clone(&options.transport), staged, pages);
-            (outgoing, incoming) = (Some(Arc::new(sender)), Some(Arc::new(receiver)));
-        }
+        let transfers = Self::open_snapshots(id, replica, &log, &machine, options).await;
+        let (outgoing, incoming) = transfers.map_err(|error| unreadable(error.to_string()))?.unzip();
+
         let confirmations = Confirmations::new();
         let pending_purge = PendingPurge::new(options.purge_wait_max, options.entries_kept_by_raft());
         let awaited_commits = AwaitedCommits::default();
@@ -147,6 +139,7 @@ impl Group {
             awaited_commits: awaited_commits.clone(),
             outgoing: outgoing.as_ref().map(Arc::downgrade).unwrap_or_default(),
         };
+
         let storage =
             LogStorage::new(log.clone(), stopped, Arc::clone(&vote_syncs), append_syncs.clone()).forked_at(forked);
         let raft = Raft::new(replica.0, config, network, storage, machine.with_outgoing(outgoing.clone()));
@@ -156,6 +149,7 @@ impl Group {
             let metrics = raft.metrics();
             outgoing.set_leads(Box::new(move || metrics.borrow_watched().state == ServerState::Leader));
         }
+
         let group = Group {
             id,
             replica,
@@ -176,6 +170,27 @@ impl Group {
         };
         group.start_pacer(options);
         Ok(group)
+    }
+
+    /// Removes leftover snapshot files, and creates the sender and the receiver. `None` if snapshots are off.
+    async fn open_snapshots(
+        id: GroupId,
+        replica: ReplicaId,
+        log: &GroupLog,
+        machine: &MachineAdapter,
+        options: &GroupOptions,
+    ) -> std::io::Result<Option<(Arc<Outgoing>, Arc<Incoming>)>> {
+        let Some(snapshots) = &options.snapshots else { return Ok(None) };
+        let applied_index = machine.applied().last.map(|last| last.index);
+        let to_clear = snapshots.clone();
+        let cleared = anabranch_runtime::blocking(move || clear(&to_clear, id, applied_index)).await;
+        let staged = cleared.map_err(std::io::Error::other)??;
+
+        let copies = Box::new(machine.copies());
+        let pages = machine.pages();
+        let sender = Outgoing::new(id, replica, snapshots.clone(), log.clone(), copies, pages.clone());
+        let receiver = Incoming::new(id, replica, snapshots.clone(), Arc::clone(&options.transport), staged, pages);
+        Ok(Some((Arc::new(sender), Arc::new(receiver))))
     }
 
     /// Sets the initial members of a new group. Call it on one member, or on all with the same `members`. Does nothing
@@ -275,11 +290,13 @@ impl Group {
         let proposal = callers.begin_proposal(self.id, command.len());
         let responder = TracingResponder::new(responder, proposal.clone());
         let command = Command { bytes: command, admission: Some(admission), proposal };
+
         let mut request = self.raft.write(command).responder(responder);
         if let Some(term) = term {
             request = request.with_leader(CommittedLeader::new(term));
         }
         request.await.map_err(|fatal| unknown(fatal.to_string()))?;
+
         match response.await.map_err(|_| unknown("the replica has stopped".to_owned()))? {
             Ok(response) => Ok(Proposed { index: response.log_id.index, outcome: response.data }),
             Err(ClientWriteError::ForwardToLeader(forward)) => {
@@ -348,13 +365,16 @@ impl Group {
         if let Some(unneeded) = matched.fold(status.applied_index, Ord::min) {
             self.log.release_cached(unneeded);
         }
+
         if let Some(incoming) = &self.incoming {
             incoming.remove_passed(status.applied_index).await;
         }
         if let Some(outgoing) = &self.outgoing {
             outgoing.catch_up.lock().observe(status.last_index, &status.progress);
         }
-        let (purged, is_long) = (self.log.state().purged.max(self.forked).map(|id| id.index), self.log.is_long());
+
+        let purged = self.log.state().purged.max(self.forked).map(|id| id.index);
+        let is_long = self.log.is_long();
         let first = purged.map_or(0, |purged| purged + 1);
         let purgeable = match &self.retention {
             Some(retention) => retention.purgeable(&status, first, is_long, |next| self.log.can_keep(next)),
@@ -366,6 +386,7 @@ impl Group {
         {
             tracing::warn!(group = %self.id, %error, "cannot request a purge: the group has stopped");
         }
+
         if let Some(retention) = &self.retention {
             retention.report(&status).await;
         }

@@ -140,6 +140,7 @@ fn take_entries(bytes: &mut Bytes, before: Option<&RaftLogId>) -> Result<Vec<Raf
     let count = bytes.try_get_u32_le().map_err(|_| TRUNCATED)? as usize;
     let rows_bytes = count.checked_mul(ENTRY_ROW_BYTES).filter(|rows| *rows <= bytes.len()).ok_or(TRUNCATED)?;
     let mut rows = bytes.split_to(rows_bytes);
+
     let mut last = before.map(from_raft_log_id);
     let mut entries = Vec::with_capacity(count);
     for _ in 0..count {
@@ -156,6 +157,7 @@ fn take_entries(bytes: &mut Bytes, before: Option<&RaftLogId>) -> Result<Vec<Raf
         if body_bytes > bytes.len() {
             return Err(TRUNCATED);
         }
+
         last = Some(id);
         let body = bytes.split_to(body_bytes);
         entries.push(decode_entry(Entry { id, kind, body }).map_err(|error| MessageError::Entry(error.to_string()))?);

@@ -220,12 +220,14 @@ impl NetStreamAppend<RaftTypes> for Client {
         if self.heartbeats {
             return stream_append_sequential(self, input, option);
         }
+
         let within = self.heartbeat_timeout;
         let state = StreamState::new(self.confirmations.clone(), self.pending_purge.clone());
         let requests =
             self.clone().trim_first(delay_commits(input, self.awaited_commits.watch(self.peer.node)).boxed());
         let messages = state.encode(self.envelope(), requests.boxed());
         let opening = self.transport.append(self.peer, messages.boxed(), within);
+
         async move {
             let timeout = TransportError::Timeout { peer: self.peer, within };
             let opened = tokio::time::timeout(within, opening).await.unwrap_or(Err(timeout));

@@ -93,24 +93,7 @@ impl Replica for Group {
 impl Group {
     async fn handle_message(&self, kind: MessageKind, body: Bytes) -> Result<Bytes, ReplicaError> {
         match kind {
-            MessageKind::Vote | MessageKind::PreVote => {
-                let (envelope, mut request) = decode_vote_request(body, kind)?;
-                self.check_envelope(envelope)?;
-                if request.leadership_transfer_from.is_some() {
-                    // The successor campaigns in the term after that of the leader that chose it.
-                    let followed = self.raft().with_raft_state(|state| *state.vote_ref()).await.map_err(stopped)?;
-                    let is_successor = followed.leader_id.term.checked_add(1) == Some(request.vote.leader_id.term);
-                    request.leadership_transfer_from = is_successor.then_some(followed);
-                }
-                let response = if kind == MessageKind::Vote {
-                    self.raft().vote(request).await
-                } else if self.vote_syncs().pauses_pre_votes() {
-                    return Err(ReplicaError::ElectionInProgress);
-                } else {
-                    self.raft().pre_vote(request).await
-                };
-                Ok(vote_response(kind, &response.map_err(stopped)?))
-            }
+            MessageKind::Vote | MessageKind::PreVote => self.handle_vote(kind, body).await,
             MessageKind::Heartbeat => {
                 let (envelope, request) = decode_append_request(body, kind.code())?;
                 self.check_envelope(envelope)?;
@@ -142,6 +125,26 @@ impl Group {
                 Ok(positions_response())
             }
         }
+    }
+
+    async fn handle_vote(&self, kind: MessageKind, body: Bytes) -> Result<Bytes, ReplicaError> {
+        let (envelope, mut request) = decode_vote_request(body, kind)?;
+        self.check_envelope(envelope)?;
+        if request.leadership_transfer_from.is_some() {
+            // The successor campaigns in the term after that of the leader that chose it.
+            let followed = self.raft().with_raft_state(|state| *state.vote_ref()).await.map_err(stopped)?;
+            let is_successor = followed.leader_id.term.checked_add(1) == Some(request.vote.leader_id.term);
+            request.leadership_transfer_from = is_successor.then_some(followed);
+        }
+
+        let response = if kind == MessageKind::Vote {
+            self.raft().vote(request).await
+        } else if self.vote_syncs().pauses_pre_votes() {
+            return Err(ReplicaError::ElectionInProgress);
+        } else {
+            self.raft().pre_vote(request).await
+        };
+        Ok(vote_response(kind, &response.map_err(stopped)?))
     }
 
     async fn handle_heartbeat(
@@ -178,7 +181,8 @@ impl Group {
 
     pub(crate) fn check_envelope(&self, envelope: Envelope) -> Result<(), ReplicaError> {
         let Envelope { group, to: target, from: _ } = envelope;
-        let (this_group, this) = (self.id(), self.replica_id());
+        let this_group = self.id();
+        let this = self.replica_id();
         if (group, target) == (this_group, this) {
             return Ok(());
         }

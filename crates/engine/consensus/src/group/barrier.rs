@@ -73,6 +73,7 @@ impl Group {
             }
             Err(error) => return Err(unavailable(error)),
         };
+
         // The membership in the metrics may be one change old. That is safe because the majorities of consecutive
         // memberships overlap.
         let members = self.raft.metrics().borrow_watched().membership_config.clone();
@@ -87,6 +88,7 @@ impl Group {
                 error = self.deposed(term) => return Err(error),
             }
         }
+
         if awaited == Awaited::EarlierTerms && is_committed {
             return Ok(());
         }

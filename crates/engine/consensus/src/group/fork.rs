@@ -101,6 +101,7 @@ impl Fork {
         if log.state().last.or(log.state().purged).is_some() {
             return Err(io::Error::other(format!("group {} already has a log", log.id())));
         }
+
         submit(|done| log.purge(flushed, done))?;
         let mut next = flushed.index + 1;
         while next <= last.index {
@@ -110,6 +111,7 @@ impl Fork {
                 submit(|done| log.append(vec![entry], done))?;
             }
         }
+
         let members: BTreeMap<_, _> = members.into_iter().map(|(id, node)| (id.0, Member { node })).collect();
         let voters = members.keys().copied().collect();
         let membership = RaftMembership::new(vec![voters], members).map_err(io::Error::other)?;
@@ -118,6 +120,7 @@ impl Fork {
             let entry = encode_entry(RaftEntry::new(to_raft_log_id(LogId { index, ..last }), payload));
             submit(|done| log.append(vec![entry], done))?;
         }
+
         submit(|done| log.save_vote(encode_vote(&RaftVote::new_committed(last.term + 1, leader.0)), done))
     }
 }

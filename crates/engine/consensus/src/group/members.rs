@@ -43,6 +43,7 @@ impl Group {
             if let Some(lag_entries) = lag_of(&status, to) {
                 return Err(TransferError::Behind { replica: to, lag_entries });
             }
+
             // Replication to a replica that just returned may not have resumed. The group would have no leader until it
             // does.
             let has_caught_up = |now: &GroupStatus| {
@@ -56,9 +57,11 @@ impl Group {
             if status.role != Role::Leader {
                 return Err(TransferError::NotLeader { leader: status.leader });
             }
+
             let failed = |leader| TransferError::Failed { replica: to, leader };
             self.raft().trigger().transfer_leader(to.0).await.map_err(|_| failed(None))?;
-            let (this, term) = (self.replica_id(), status.term);
+            let this = self.replica_id();
+            let term = status.term;
             let next = self.wait_status(|now| now.term > term && now.leader.is_some());
             match tokio::time::timeout(timeout, next).await {
                 Ok(Ok(next)) if next.leader == Some(to) => Ok(()),

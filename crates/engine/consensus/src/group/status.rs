@@ -85,6 +85,15 @@ impl GroupStatus {
         let members = &metrics.membership_config;
         let others = metrics.replication.iter().flatten().filter(|(other, _)| **other != replica.0);
         let entries_up_to = |index: Option<u64>| index.map_or(0, |index| index + 1);
+        let progress = others.map(|(other, matched)| {
+            let matched_index = matched.map(|id| id.index);
+            let lag_entries = entries_up_to(metrics.last_log_index).saturating_sub(entries_up_to(matched_index));
+            let heard = metrics.heartbeat.as_ref().and_then(|heard| heard.get(other).copied().flatten());
+            let heard_ago = heard.map(|heard| heard.elapsed());
+            let needs_snapshot = matched_index < metrics.purged.map(|id| id.index);
+            Progress { replica: ReplicaId(*other), matched_index, lag_entries, needs_snapshot, heard_ago }
+        });
+
         GroupStatus {
             group,
             replica,
@@ -104,17 +113,7 @@ impl GroupStatus {
             voters: members.voter_ids().map(ReplicaId).collect(),
             is_committed: members.log_id() == metrics.committed_membership_config.log_id(),
             is_joint: members.membership().get_joint_config().len() > 1,
-            progress: others
-                .map(|(other, matched)| {
-                    let matched_index = matched.map(|id| id.index);
-                    let lag_entries =
-                        entries_up_to(metrics.last_log_index).saturating_sub(entries_up_to(matched_index));
-                    let heard = metrics.heartbeat.as_ref().and_then(|heard| heard.get(other).copied().flatten());
-                    let heard_ago = heard.map(|heard| heard.elapsed());
-                    let needs_snapshot = matched_index < metrics.purged.map(|id| id.index);
-                    Progress { replica: ReplicaId(*other), matched_index, lag_entries, needs_snapshot, heard_ago }
-                })
-                .collect(),
+            progress: progress.collect(),
             failure: metrics.running_state.as_ref().err().map(ToString::to_string),
         }
     }

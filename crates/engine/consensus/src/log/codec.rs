@@ -64,7 +64,8 @@ pub(crate) fn decode_vote(mut bytes: Bytes) -> io::Result<RaftVote> {
     if bytes.len() != 18 || bytes.get_u8() != VERSION {
         return Err(malformed("vote"));
     }
-    let (term, voted_for) = (bytes.get_u64_le(), bytes.get_u64_le());
+    let term = bytes.get_u64_le();
+    let voted_for = bytes.get_u64_le();
     match bytes.get_u8() {
         0 => Ok(RaftVote::new(term, voted_for)),
         1 => Ok(RaftVote::new_committed(term, voted_for)),
@@ -99,6 +100,7 @@ pub(crate) fn decode_membership(mut bytes: Bytes) -> io::Result<RaftMembership> 
             format!("membership has version {version}, this build reads version {VERSION}"),
         ));
     }
+
     let mut configs = Vec::new();
     for _ in 0..bytes.try_get_u16_le().map_err(|_| short())? {
         let mut config = BTreeSet::new();
@@ -112,6 +114,7 @@ pub(crate) fn decode_membership(mut bytes: Bytes) -> io::Result<RaftMembership> 
         }
         configs.push(config);
     }
+
     let mut members = BTreeMap::new();
     for _ in 0..bytes.try_get_u16_le().map_err(|_| short())? {
         let replica = bytes.try_get_u64_le().map_err(|_| short())?;
@@ -121,6 +124,7 @@ pub(crate) fn decode_membership(mut bytes: Bytes) -> io::Result<RaftMembership> 
         }
         members.insert(replica, Member { node });
     }
+
     if bytes.has_remaining() {
         return Err(short());
     }

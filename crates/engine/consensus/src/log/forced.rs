@@ -41,11 +41,13 @@ pub async fn force_membership(
     if last.is_some_and(|last| last.term >= term) {
         return Ok(());
     }
+
     if let Some(flushed) = flushed.filter(|_| flushed > logged) {
         // The replica stopped after it had installed a snapshot, and before it had purged its log.
         durable(log, move |log, done| log.truncate_after(state.purged, done)).await?;
         durable(log, move |log, done| log.purge(flushed, done)).await?;
     }
+
     let vote = encode_vote(&RaftVote::new(term, replica.0));
     durable(log, |log, done| log.save_vote(vote, done)).await?;
     let membership = sole_member(replica, node)?;
@@ -74,6 +76,7 @@ pub async fn discard_overruled(
         if entries.is_empty() {
             break;
         }
+
         for entry in entries {
             let id = entry.id;
             if matches!(decode_entry(entry)?.payload, EntryPayload::Normal(command) if is_overruled(&command.bytes)) {

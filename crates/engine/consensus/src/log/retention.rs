@@ -32,7 +32,8 @@ pub(crate) struct Retention {
 impl Retention {
     /// `None` unless `options` keep the log for voters.
     pub(crate) fn of(options: &GroupOptions) -> Option<Arc<Self>> {
-        let (transport, kept_entries) = (Arc::clone(&options.transport), options.kept_entries);
+        let transport = Arc::clone(&options.transport);
+        let kept_entries = options.kept_entries;
         let retention = Retention { transport, kept_entries, positions: Mutex::default(), reported: Mutex::default() };
         options.keeps_log_for_voters.then(|| Arc::new(retention))
     }
@@ -64,6 +65,7 @@ impl Retention {
             let known = positions.entry(*voter).or_insert(first);
             *known = last.map_or(0, |last| last + 1).max(*known);
         }
+
         let flushed = status.flushed_index?.checked_sub(if is_long { 0 } else { self.kept_entries })?;
         if !status.voters.contains(&status.replica) {
             return Some(flushed);

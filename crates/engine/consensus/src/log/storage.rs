@@ -84,7 +84,8 @@ impl LogStorage {
     ) -> io::Result<()> {
         loop {
             let (done, mut outcome) = oneshot::channel();
-            let (log, request) = (self.log.clone(), request.clone());
+            let log = self.log.clone();
+            let request = request.clone();
             let submit = move || request(&log, Box::new(move |result| drop(done.send(result))));
             anabranch_runtime::blocking(submit).await.map_err(io::Error::other)?;
             let outcome = match until {
@@ -208,7 +209,8 @@ impl RaftLogStorage<RaftTypes> for LogStorage {
     }
 
     async fn save_vote(&mut self, vote: &RaftVote) -> Result<(), io::Error> {
-        let (vote_syncs, encoded) = (Arc::clone(&self.vote_syncs), encode_vote(vote));
+        let vote_syncs = Arc::clone(&self.vote_syncs);
+        let encoded = encode_vote(vote);
         // The first leader of a fork repeats the vote that is already durable.
         if self.forked.is_some() && self.log.state().vote.as_ref() == Some(&encoded) {
             return Ok(());
@@ -240,9 +242,11 @@ impl RaftLogStorage<RaftTypes> for LogStorage {
             callback.io_completed(Ok(()));
             return self.submit(entries.into_iter().map(encode_entry).collect(), Box::new(|_| {})).await;
         }
+
         let held = entries.iter().filter_map(held_until_durable).collect();
         let entries: Vec<Entry> = entries.into_iter().map(encode_entry).collect();
         let waiting = Arc::new(Mutex::new(Some((callback, held))));
+
         self.append_syncs.begin();
         loop {
             let (full_reason, done) = completion_for(&waiting, self.append_syncs.clone());
@@ -287,7 +291,8 @@ type FullReason = Arc<Mutex<Option<String>>>;
 /// Returns a `Done` that completes `waiting`. On [`LogError::Full`] it sets the [`FullReason`] instead, before the
 /// append returns, and leaves `waiting` in place for the retry.
 fn completion_for(waiting: &PendingAppend, syncs: AppendSyncs) -> (FullReason, Done) {
-    let (full_reason, waiting) = (FullReason::default(), Arc::clone(waiting));
+    let full_reason = FullReason::default();
+    let waiting = Arc::clone(waiting);
     let of_done = Arc::clone(&full_reason);
     let done: Done = Box::new(move |result| match result {
         Err(LogError::Full(reason)) => *of_done.lock() = Some(reason),

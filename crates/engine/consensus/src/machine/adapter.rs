@@ -164,6 +164,7 @@ impl RaftStateMachine<RaftTypes> for MachineAdapter {
     {
         let entries: Vec<_> = entries.try_collect().await?;
         let end = entries.last().map_or(0, |(last, _)| last.log_id.index + 1);
+
         let mut page = Vec::new().into_iter();
         let mut batch = Batch::default();
         for (entry, responder) in entries {
@@ -177,6 +178,7 @@ impl RaftStateMachine<RaftTypes> for MachineAdapter {
                 self.apply_batch(std::mem::take(&mut batch)).await?;
             }
         }
+
         if !batch.entries.is_empty() {
             self.apply_batch(batch).await?;
         }
@@ -184,7 +186,8 @@ impl RaftStateMachine<RaftTypes> for MachineAdapter {
     }
 
     async fn get_snapshot_builder(&mut self) -> Self::SnapshotBuilder {
-        let (machine, durable) = (Arc::clone(&self.machine), Arc::clone(&self.durable));
+        let machine = Arc::clone(&self.machine);
+        let durable = Arc::clone(&self.durable);
         Flush { machine, durable, outgoing: self.outgoing.clone() }
     }
 
@@ -197,14 +200,17 @@ impl RaftStateMachine<RaftTypes> for MachineAdapter {
         let SnapshotData::Received(dir) = data else {
             return Err(io::Error::other("cannot install this replica's own flush as a snapshot"));
         };
+
         let machine = Arc::clone(&self.machine);
         let installed = anabranch_runtime::blocking(move || {
             let mut machine = machine.lock();
             machine.install(&dir).map(|()| machine.applied())
         });
         let applied = installed.await.map_err(io::Error::other)?.map_err(machine_failed)?;
+
         if applied.last.map(to_raft_log_id) != meta.last_log_id {
-            let (last, expected) = (applied.last, meta.last_log_id);
+            let last = applied.last;
+            let expected = meta.last_log_id;
             return Err(io::Error::other(format!(
                 "the installed state covers {last:?}, but its manifest covers {expected:?}"
             )));
@@ -246,6 +252,7 @@ impl RaftSnapshotBuilder<RaftTypes> for Flush {
         let started = Instant::now();
         let flushed = anabranch_runtime::blocking(job).await.map_err(io::Error::other)?.map_err(machine_failed)?;
         metrics::flush_seconds().record(started.elapsed());
+
         let reported = match &self.outgoing {
             Some(outgoing) => outgoing.reportable(flushed),
             None => flushed,

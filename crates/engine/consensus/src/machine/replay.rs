@@ -32,6 +32,7 @@ pub fn replay(
         // The node stopped after it had installed a snapshot, and before it had purged these entries.
         return Ok(None);
     }
+
     let next = applied.map_or(0, |applied| applied.index + 1);
     let hole = log.holes().into_iter().find(|hole| hole.id.index >= next);
     let end = hole.as_ref().map_or(last.index + 1, |hole| hole.id.index);

@@ -158,6 +158,7 @@ impl ResponseReader<'_> {
                 Err(_) => {}
             }
         }
+
         self.client.append_timeouts = append_timeouts.saturating_add(1);
         let error = TransportError::Timeout { peer, within: append_timeout * periods };
         Some(Err(self.client.rpc_error(RPCTypes::AppendEntries, error)))

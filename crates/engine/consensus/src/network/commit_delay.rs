@@ -100,6 +100,7 @@ impl<S: Stream<Item = Request> + Unpin> Delayer<S> {
                     notified.bytes += command.bytes.len();
                 }
             }
+
             if notified.bytes < BATCH_BYTES
                 && notified.at.elapsed() < BATCH_FOR
                 && !notified.lacks(*self.awaited.borrow())
@@ -111,6 +112,7 @@ impl<S: Stream<Item = Request> + Unpin> Delayer<S> {
                 return;
             }
         }
+
         self.notified = Some(Notified { commit: request.leader_commit, at: Instant::now(), bytes: 0 });
     }
 
@@ -125,6 +127,7 @@ impl<S: Stream<Item = Request> + Unpin> Delayer<S> {
                 true = awaited, if self.delayed.is_some() => return self.delayed.take().map(|(request, _)| request),
                 Some(()) = OptionFuture::from(deadline.map(tokio::time::sleep_until)) => break,
             };
+
             match next {
                 Some(request) if self.notified.is_some() && request.entries.is_empty() => {
                     self.delayed = Some((request, deadline.or_else(|| Some(Instant::now() + WAIT_MAX))));

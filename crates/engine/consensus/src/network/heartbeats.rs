@@ -55,6 +55,7 @@ pub(crate) fn send_heartbeat(
     let sent = confirmations.send(request.vote.leader_id.term);
     let envelope = Envelope { group: peer.group, from, to: peer.replica };
     let call = transport.request(peer, kind, append_request(envelope, kind.code(), request).into_bytes(), within);
+
     async move {
         let response = timeout(within, call).await.unwrap_or(Err(TransportError::Timeout { peer, within }));
         let response = response.map_err(|error| rpc_error(from, RPCTypes::AppendEntries, error))?;
@@ -90,11 +91,13 @@ impl NetAppend<RaftTypes> for Client {
         if let Ok(response) = in_time {
             return response;
         }
+
         let timed_out = self.rpc_error(RPCTypes::AppendEntries, TransportError::Timeout { peer: self.peer, within });
         #[cfg(feature = "planted-bugs")]
         if anabranch_runtime::planted::is_planted(anabranch_runtime::planted::Bug::DropsLateHeartbeats) {
             return Err(timed_out);
         }
+
         let late_response = Arc::clone(&self.late_response);
         drop(RaftTypes::spawn(async move {
             if let Ok(response) = heartbeat.await {

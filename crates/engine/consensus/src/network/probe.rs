@@ -30,6 +30,7 @@ impl Client {
         if request.entries.iter().map(command_bytes).sum::<usize>() < QUERIED_BYTES_MIN {
             return request;
         }
+
         let mut ids = vec![request.prev_log_id];
         ids.extend(request.entries.iter().map(|entry| Some(entry.log_id)));
         let last = request.entries.len();
@@ -43,6 +44,7 @@ impl Client {
             (Some(false), _) => return Request { entries: Vec::new(), ..request },
             (None, _) | (_, None) => 0,
         };
+
         request.prev_log_id = ids[present];
         request.entries.drain(..present);
         request

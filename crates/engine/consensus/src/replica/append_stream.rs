@@ -51,6 +51,7 @@ async fn serve(
         Some(((request, place), rest))
     });
     let mut requests = requests.fuse().boxed();
+
     let mut pending = VecDeque::new();
     loop {
         tokio::select! {
@@ -65,6 +66,7 @@ async fn serve(
             }
             else => return,
         }
+
         let oldest = pending.pop_front().and_then(|mut oldest| oldest.as_mut().take_output());
         let (response, place) = oldest.expect("the oldest request has its response");
         let is_accepted = matches!(response, Ok(Ok(_)));

@@ -64,6 +64,7 @@ impl Checkpoint {
     ) -> Result<Self, CheckpointError> {
         let dir = CopyDir(dir);
         let applied = job().map_err(|error| CheckpointError::Machine(error.0))?;
+
         let mut files = Vec::new();
         for entry in fs::read_dir(&dir.0)? {
             let entry = entry?;
@@ -75,6 +76,7 @@ impl Checkpoint {
             files.push(checksummed(&entry.path(), name, is_wanted)?);
         }
         files.sort_by(|one, other| one.name.cmp(&other.name));
+
         let manifest = Manifest { group, origin, applied, files, summary: None };
         let total_bytes = manifest.total_bytes();
         Checkpoint::of(manifest, total_bytes, dir)
@@ -89,7 +91,8 @@ impl Checkpoint {
     ) -> Result<(Self, ReadPage), CheckpointError> {
         let dir = CopyDir(dir);
         let export = pages.export(&dir.0).map_err(|error| CheckpointError::Machine(error.0))?;
-        let (applied, summary) = (export.applied, Some(export.summary));
+        let applied = export.applied;
+        let summary = Some(export.summary);
         let manifest = Manifest { group, origin, applied, files: Vec::new(), summary };
         Ok((Checkpoint::of(manifest, export.total_bytes, dir)?, export.read_page))
     }
@@ -110,6 +113,7 @@ impl Checkpoint {
         *self.used.lock() = Instant::now();
         let outside = || io::Error::new(io::ErrorKind::InvalidInput, "the range is outside the snapshot");
         let end = offset.checked_add(u64::from(bytes)).ok_or_else(outside)?;
+
         match part {
             Part::Manifest if end <= self.manifest_bytes.len() as u64 => {
                 Ok(self.manifest_bytes.slice(offset as usize..end as usize))
@@ -127,7 +131,9 @@ impl Checkpoint {
 
 fn checksummed(path: &Path, name: String, is_wanted: &dyn Fn() -> bool) -> io::Result<ManifestFile> {
     let mut file = File::open(path)?;
-    let (mut bytes, mut piece_crcs, mut piece) = (0, Vec::new(), Vec::with_capacity(PIECE_BYTES as usize));
+    let mut bytes = 0;
+    let mut piece_crcs = Vec::new();
+    let mut piece = Vec::with_capacity(PIECE_BYTES as usize);
     loop {
         if !is_wanted() {
             return Err(io::Error::other("the checkpoint was cancelled"));

@@ -111,7 +111,9 @@ impl Incoming {
         staged: Option<u64>,
         pages: Option<Arc<dyn Pages>>,
     ) -> Self {
-        let (pull, installed, stopped) = (Mutex::default(), Mutex::default(), AtomicBool::new(false));
+        let pull = Mutex::default();
+        let installed = Mutex::default();
+        let stopped = AtomicBool::new(false);
         let staged = tokio::sync::Mutex::new(staged);
         Incoming { group, replica, snapshots, transport, pages, pull, installed, staged, stopped }
     }
@@ -129,6 +131,7 @@ impl Incoming {
         if applied.is_some_and(|applied| applied.index >= offer.id.last.index) {
             return OfferResponse::Installed { vote };
         }
+
         let mut current = self.pull.lock();
         if let Some(pull) = current.clone() {
             let outcome = pull.outcome.borrow().clone();
@@ -153,6 +156,7 @@ impl Incoming {
                 (Some(_), false) => {}
             }
         }
+
         if self.stopped.load(Ordering::Acquire) {
             return OfferResponse::Waiting;
         }
@@ -271,10 +275,12 @@ async fn pull_and_install(
     let turn = Arc::clone(&snapshots.0.incoming).acquire_many_owned(permits);
     let turn = snapshots.0.env.tasks.until_stopped(pull.cancel.run_until_cancelled(turn)).await;
     let _turn = turn.flatten().ok_or(PullError::NotWanted)?.expect("the semaphore is never closed");
+
     let mut staged = incoming.staged.lock().await;
     *staged = Some(offer.id.last.index);
     let _counted = GaugeGuard::enter(metrics::snapshots_incoming());
     pull.runs.store(true, Ordering::Relaxed);
+
     let peer = Peer { group: incoming.group, replica: offer.id.origin, node: offer.node };
     tracing::info!(snapshot = %offer.id, from = %peer, bytes = offer.total_bytes, "pulling a snapshot");
     let puller = Puller {
@@ -289,6 +295,7 @@ async fn pull_and_install(
         pages: incoming.pages.clone(),
         rate_doublings: incoming.rate_doublings(group.status().applied_index),
     };
+
     let stop = async {
         snapshots.0.env.tasks.stopping().cancelled().await;
         pull.cancel.cancel();
@@ -298,11 +305,13 @@ async fn pull_and_install(
         pulled = puller.run() => pulled?,
         never = stop => never,
     };
+
     let vote = *pull.vote.lock();
     let vote = install(group, vote, manifest, &puller.staging).await?;
     *incoming.installed.lock() = Some((offer.id.last.index, puller.rate_doublings));
     metrics::snapshot_reused_bytes().increment(reused_bytes);
     metrics::snapshots_installed().increment(1);
+
     let staging = puller.staging.clone();
     anabranch_runtime::blocking(move || staging.remove()).await.map_err(io::Error::other)??;
     *staged = None;

@@ -108,6 +108,7 @@ impl Manifest {
         let row = self.applied.to_row();
         out.put_u32_le(u32::try_from(row.len()).expect("a membership is far below 4 GiB"));
         out.put_slice(&row);
+
         out.put_u32_le(u32::try_from(self.files.len()).expect("a state has far fewer files"));
         for file in &self.files {
             out.put_u16_le(u16::try_from(file.name.len()).expect("names are checked where files are listed"));
@@ -116,6 +117,7 @@ impl Manifest {
             out.put_u32_le(file.crc());
             file.piece_crcs.iter().for_each(|crc| out.put_u32_le(*crc));
         }
+
         if let Some(summary) = &self.summary {
             out.put_slice(summary);
         }
@@ -133,12 +135,15 @@ impl Manifest {
         if version != VERSION_FILES && version != VERSION_PAGES {
             return Err(ManifestError::Version { found: version });
         }
+
         let body_bytes = bytes.len().checked_sub(4).ok_or(TRUNCATED)?;
-        let (mut body, mut end) = (bytes.slice(1..body_bytes.max(1)), bytes.slice(body_bytes..));
+        let mut body = bytes.slice(1..body_bytes.max(1));
+        let mut end = bytes.slice(body_bytes..);
         let manifest_crc = end.get_u32_le();
         if crc_fast::crc32_iscsi(&bytes[..body_bytes]) != manifest_crc {
             return Err(ManifestError::Malformed("the checksum does not match"));
         }
+
         let group = GroupId(body.try_get_u32_le().map_err(|_| TRUNCATED)?);
         let origin = ReplicaId(body.try_get_u64_le().map_err(|_| TRUNCATED)?);
         let applied = take_applied(&mut body)?;
@@ -148,6 +153,7 @@ impl Manifest {
         if body.has_remaining() {
             return Err(ManifestError::Malformed("trailing bytes"));
         }
+
         let id = SnapshotId { origin, last, manifest_crc };
         Ok((Manifest { group, origin, applied, files, summary }, id))
     }
@@ -191,12 +197,14 @@ fn take_file(body: &mut Bytes) -> Result<ManifestFile, ManifestError> {
     }
     let name = String::from_utf8(body.split_to(name_bytes).to_vec()).ok().filter(|name| is_plain_name(name));
     let name = name.ok_or(ManifestError::Malformed("unsafe file name"))?;
+
     let bytes = body.try_get_u64_le().map_err(|_| TRUNCATED)?;
     let whole = body.try_get_u32_le().map_err(|_| TRUNCATED)?;
     let pieces = usize::try_from(bytes.div_ceil(PIECE_BYTES)).map_err(|_| TRUNCATED)?;
     if pieces.checked_mul(4).is_none_or(|needed| needed > body.len()) {
         return Err(TRUNCATED);
     }
+
     let piece_crcs = (0..pieces).map(|_| body.get_u32_le()).collect();
     let file = ManifestFile { name, bytes, piece_crcs };
     if file.crc() != whole {

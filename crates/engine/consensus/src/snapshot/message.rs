@@ -92,6 +92,7 @@ pub(crate) fn decode_offer(mut bytes: Bytes) -> Result<(Envelope, Offer), Messag
     let manifest_bytes = bytes.try_get_u32_le().map_err(|_| TRUNCATED)?;
     let total_bytes = bytes.try_get_u64_le().map_err(|_| TRUNCATED)?;
     at_end(&bytes)?;
+
     if u64::from(manifest_bytes) > MANIFEST_BYTES_MAX {
         return Err(MessageError::Malformed("the manifest is too large"));
     }

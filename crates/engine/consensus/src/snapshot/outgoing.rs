@@ -180,12 +180,14 @@ impl Outgoing {
         if let Some(kept) = kept.filter(|kept| kept.copy.id.last.index >= at_least.index) {
             return Ok(kept);
         }
+
         self.catch_up.lock().begin_copy();
         let this = Arc::clone(self);
         let given_up = self.stopped.child_token();
         let _given_up_with_this = given_up.clone().drop_guard();
         let create = move || this.create(format, &|| !given_up.is_cancelled());
         let created = anabranch_runtime::blocking(create).await.map_err(io::Error::other)??;
+
         let kept = Arc::new(created);
         let replaced = self.kept.lock().insert(format, Arc::clone(&kept));
         remove(replaced).await;
@@ -197,6 +199,7 @@ impl Outgoing {
             bytes = kept.copy.total_bytes,
             "created a snapshot for replicas that need purged entries"
         );
+
         let keeping = keep(Arc::clone(self), Arc::clone(&kept), format);
         self.snapshots.0.env.tasks.spawn("snapshot-copy", OnFailure::Log, keeping);
         Ok(kept)
@@ -207,11 +210,13 @@ impl Outgoing {
         std::fs::create_dir_all(&parent)?;
         let number = self.copies.fetch_add(1, Ordering::Relaxed);
         let dir = parent.join(number.to_string());
+
         let hold = Hold { holds: Arc::clone(&self.holds), number };
         let (moment, unflushed_bytes, job) = (self.begin)(dir.clone());
         if !self.snapshots.0.env.disk_space.fits_flush(unflushed_bytes) {
             return Err(CheckpointError::Unusable("not enough disk space for a flush"));
         }
+
         // Retain the log from here, so that the first receiver finds the entries after the copy.
         hold.set(moment);
         if let (Format::Pages, Some(pages)) = (format, &self.pages) {
@@ -219,6 +224,7 @@ impl Outgoing {
             hold.set(copy.manifest.applied.clone());
             return Ok(KeptCopy { read_page: Some(read_page), copy, _hold: hold });
         }
+
         // Verification may take long before the machine copies. Advance the hold to what the copy actually covers
         // before checksumming.
         let job = || job(is_wanted).inspect(|covers| hold.set(covers.clone()));
@@ -274,6 +280,7 @@ async fn keep(outgoing: Arc<Outgoing>, kept: Arc<KeptCopy>, format: Format) {
             break;
         }
     }
+
     let ended = {
         let mut offered = outgoing.kept.lock();
         let is_offered = offered.get(&format).is_some_and(|now| Arc::ptr_eq(now, &kept));

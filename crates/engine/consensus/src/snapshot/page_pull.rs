@@ -22,15 +22,18 @@ impl Puller {
         if !self.snapshots.0.space.has_reserved_space() {
             return Err(PullError::DiskFull { bytes: self.offer.total_bytes });
         }
+
         let staging = self.staging.clone();
         let import = blocking(move || match pages.import(&staging.files(), summary) {
             Ok(import) => Ok(import),
             Err(error) => staging.remove_files().and(Err(to_io(error))),
         });
         let import = import.await?;
+
         let progress = import.progress();
         let import = Arc::new(Mutex::new(import));
         let pulled = self.run_import(&import, progress).await;
+
         let is_unfinished = pulled.is_err();
         // The import is dropped there too, because that closes its files.
         let closed = blocking(move || if is_unfinished { import.lock().flush().map_err(to_io) } else { Ok(()) });
@@ -45,10 +48,13 @@ impl Puller {
         let disk = &self.snapshots.0.space;
         let mut space = disk.reserve(space_bytes).ok_or(PullError::DiskFull { bytes: space_bytes })?;
         if reused_bytes > 0 {
-            let (snapshot, of) = (self.offer.id, self.offer.total_bytes);
+            let snapshot = self.offer.id;
+            let of = self.offer.total_bytes;
             tracing::info!(%snapshot, from = %self.peer, bytes = reused_bytes, of, "reusing data that this replica has");
         }
-        let (mut page, mut logged_at) = (None, Instant::now());
+
+        let mut page = None;
+        let mut logged_at = Instant::now();
         loop {
             if self.cancel.is_cancelled() {
                 return Err(PullError::NotWanted);
@@ -57,7 +63,9 @@ impl Puller {
             if !disk.has_reserved_space() {
                 return Err(PullError::DiskFull { bytes: space.missing_bytes() });
             }
-            let (import, fetched) = (Arc::clone(import), page.take());
+
+            let import = Arc::clone(import);
+            let fetched = page.take();
             // Not cancellable, so that no write is still running after the pull ends.
             let stepped = blocking(move || {
                 let mut import = import.lock();
@@ -65,6 +73,7 @@ impl Puller {
                 Ok((step, import.progress()))
             });
             let (step, progress) = stepped.await?;
+
             space.fill(space.missing_bytes().saturating_sub(progress.space_bytes));
             self.set_progress(progress.done_bytes, &mut logged_at);
             match step {

@@ -56,7 +56,9 @@ impl Puller {
         if matches!(pulled, Err(PullError::DiskFull { .. })) {
             self.release_space().await?;
         }
-        let (reused_bytes, staging) = (pulled?, self.staging.clone());
+
+        let reused_bytes = pulled?;
+        let staging = self.staging.clone();
         blocking(move || staging.sync_names()).await?;
         Ok((manifest, reused_bytes))
     }
@@ -92,12 +94,14 @@ impl Puller {
 
     /// Returns the offered snapshot's manifest, fetching and storing it if necessary.
     async fn manifest(&self) -> Result<Manifest, PullError> {
-        let (staging, id) = (self.staging.clone(), self.offer.id);
+        let staging = self.staging.clone();
+        let id = self.offer.id;
         let found = blocking(move || Ok(staging.found())).await?;
         let has_pages = found.as_ref().is_some_and(|(staged, _)| staged.summary.is_some());
         if let Some((manifest, _)) = found.filter(|(_, found)| *found == id) {
             return Ok(manifest);
         }
+
         let bytes_max = u64::from(self.offer.manifest_bytes);
         let mut bytes = BytesMut::new();
         while (bytes.len() as u64) < bytes_max {
@@ -107,19 +111,23 @@ impl Puller {
             );
         }
         let bytes = bytes.freeze();
+
         let (manifest, found) = Manifest::decode(&bytes)?;
         if found != id || manifest.group != self.peer.group {
             return Err(PullError::WrongSnapshot);
         }
+
         // Pages are the same in every copy of the state, whichever replica created it. Files are not.
-        let (staging, keeps_files) = (self.staging.clone(), has_pages && manifest.summary.is_some());
+        let staging = self.staging.clone();
+        let keeps_files = has_pages && manifest.summary.is_some();
         blocking(move || staging.begin(&bytes, keeps_files)).await?;
         Ok(manifest)
     }
 
     /// Reserves disk space for the missing data.
     async fn space(&self, manifest: &Manifest) -> Result<SpaceReservation, PullError> {
-        let (staging, of) = (self.staging.clone(), manifest.clone());
+        let staging = self.staging.clone();
+        let of = manifest.clone();
         let present_bytes = blocking(move || staging.bytes_on_disk(&of)).await?;
         let bytes = manifest.total_bytes() - present_bytes;
         self.snapshots.0.space.reserve(bytes).ok_or(PullError::DiskFull { bytes })
@@ -132,7 +140,8 @@ impl Puller {
             if self.cancel.is_cancelled() {
                 return Err(PullError::NotWanted);
             }
-            let (staging, file) = (self.staging.clone(), file.clone());
+            let staging = self.staging.clone();
+            let file = file.clone();
             good.push(blocking(move || staging.good_pieces(&file)).await?);
         }
         Ok(good)
@@ -147,21 +156,26 @@ impl Puller {
         space: &mut SpaceReservation,
         logged_at: &mut Instant,
     ) -> Result<(), PullError> {
-        let (staging, of) = (self.staging.clone(), file.clone());
+        let staging = self.staging.clone();
+        let of = file.clone();
         let out = Arc::new(blocking(move || staging.open(&of, good)).await?);
+
         let pieces = (good..file.piece_crcs.len()).map(|piece| async move {
             let (offset, bytes) = file.piece(piece);
             let content = self.piece(Part::File(number), offset, bytes, Some(file.piece_crcs[piece])).await;
             content.map(|content| (offset, content))
         });
         let mut pieces = futures::stream::iter(pieces).buffered(self.snapshots.0.options.fetches_max.max(1));
+
         while let Some(piece) = pieces.next().await {
             let (offset, content) = piece?;
             // Other writers use the disk too.
             if !self.snapshots.0.space.has_reserved_space() {
                 return Err(PullError::DiskFull { bytes: space.missing_bytes() });
             }
-            let (out, bytes) = (Arc::clone(&out), content.len());
+
+            let out = Arc::clone(&out);
+            let bytes = content.len();
             // Not cancellable, so that no write is still running after the pull ends.
             blocking(move || out.write_all_at(&content, offset)).await?;
             space.fill(bytes as u64);
@@ -176,7 +190,8 @@ impl Puller {
         self.bytes.store(bytes, Ordering::Relaxed);
         if logged_at.elapsed() >= self.snapshots.0.options.progress_every {
             *logged_at = Instant::now();
-            let (snapshot, of) = (self.offer.id, self.offer.total_bytes);
+            let snapshot = self.offer.id;
+            let of = self.offer.total_bytes;
             tracing::info!(%snapshot, from = %self.peer, bytes, of, "pulling a snapshot");
         }
     }
@@ -211,7 +226,8 @@ impl Puller {
         request: Bytes,
         verify: impl Fn(Bytes) -> Result<Option<Bytes>, MessageError> + Send,
     ) -> Result<Bytes, PullError> {
-        let (peer, within) = (self.peer, self.snapshots.0.options.fetch_timeout);
+        let peer = self.peer;
+        let within = self.snapshots.0.options.fetch_timeout;
         let mut attempts = 0;
         loop {
             attempts += 1;
@@ -228,6 +244,7 @@ impl Puller {
                 Err(rejected @ TransportError::Rejected { .. }) => return Err(PullError::Transport(rejected)),
                 Err(transport_error) => PullError::Transport(transport_error),
             };
+
             if attempts == ATTEMPTS_MAX {
                 return Err(failure);
             }

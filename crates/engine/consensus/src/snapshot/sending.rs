@@ -52,11 +52,13 @@ impl Client {
         let at_least =
             meta.last_log_id.as_ref().map(from_raft_log_id).ok_or_else(|| unreachable(SendError::NoState(peer)))?;
         let options = &outgoing.snapshots.0.options;
+
         // Probe first, because a copy costs a flush, and a copy of files also two reads of the whole state.
         self.probe(vote, options.offer_timeout).await?;
         let format = self.format(outgoing, vote).await?;
         let kept = outgoing.checkpoint(at_least, format).await.map_err(unreachable)?;
         let node = node_of(&kept, self.replica()).ok_or_else(|| unreachable(SendError::NoState(peer)))?;
+
         let copy = &kept.copy;
         let offered = Offer {
             vote,
@@ -65,6 +67,7 @@ impl Client {
             manifest_bytes: u32::try_from(copy.manifest_bytes.len()).unwrap_or(u32::MAX),
             total_bytes: copy.total_bytes,
         };
+
         let mut logged_at = Instant::now();
         let mut pulled_bytes = None;
         while outgoing.keeps(&kept) {
@@ -73,6 +76,7 @@ impl Client {
             let response = response.map_err(|transport_error: TransportError| {
                 self.rpc_error(RPCTypes::InstallSnapshot, transport_error)
             })?;
+
             match decode_offer_response(response).map_err(unreachable)? {
                 OfferResponse::Installed { .. } if format == Format::Pages && copy.id.last > at_least => {
                     // openraft must read this copy as its current snapshot before the log is purged past it. It
@@ -94,7 +98,8 @@ impl Client {
                     }
                     if logged_at.elapsed() >= options.progress_every {
                         logged_at = Instant::now();
-                        let (snapshot, of) = (offered.id, offered.total_bytes);
+                        let snapshot = offered.id;
+                        let of = offered.total_bytes;
                         tracing::info!(%peer, %snapshot, bytes, of, "snapshot is being pulled");
                     }
                 }

@@ -92,6 +92,7 @@ impl Staging {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
             Err(error) => return Err(error),
         };
+
         let mut buffer = vec![0; PIECE_BYTES as usize];
         for (number, crc) in file.piece_crcs.iter().enumerate() {
             let (offset, bytes) = file.piece(number);
