@@ -81,7 +81,8 @@ pub(crate) struct Disk {
 impl Disk {
     pub(crate) fn new(fs: Arc<dyn Fs>, dir: &Path, options: Arc<Options>, salt: u64, spares: BTreeSet<u64>) -> Self {
         let next_spare = spares.last().map_or(1, |last| last + 1);
-        let (dir, recycled) = (dir.to_owned(), BTreeSet::new());
+        let dir = dir.to_owned();
+        let recycled = BTreeSet::new();
         Self { fs, dir, options, salt, spares, recycled, next_spare, head: None, zero_ahead: None, synced: 0 }
     }
 
@@ -123,10 +124,14 @@ impl Disk {
             Some(head) if head.number == batch.place.segment => Arc::clone(&head.file),
             Some(_) | None => self.roll(batch.place.segment, batch.ordinal)?,
         };
-        let (position, bytes) = (batch.place.position, batch.buffer.len() as u32);
+
+        let position = batch.place.position;
+        let bytes = batch.buffer.len() as u32;
         let header = BatchHeader { bytes, frames: batch.frames, ordinal: batch.ordinal, synced: self.synced };
         header.write_to(&mut batch.buffer, checksummer(&self.options, self.salt, batch.place.segment), position);
-        let (padded, capacity) = (whole_blocks(u64::from(bytes)), batch.buffer.capacity() as u64);
+
+        let padded = whole_blocks(u64::from(bytes));
+        let capacity = batch.buffer.capacity() as u64;
         let write_bytes = self.zero_ahead.as_mut().map_or(padded, |it| it.write_bytes(position, padded, capacity));
         batch.buffer.resize(write_bytes as usize, 0);
         let written = file.write_at(position, &batch.buffer);
@@ -151,14 +156,17 @@ impl Disk {
     /// Turns a spare into segment `number`, whose first batch will be `first_batch`.
     fn roll(&mut self, number: u64, first_batch: u64) -> Result<Arc<dyn File>, DiskError> {
         let spare = self.spares.pop_first().expect("a segment is started only when a spare is ready");
-        let (from, to) = (FileName::Spare(spare), FileName::Segment(number));
+        let from = FileName::Spare(spare);
+        let to = FileName::Segment(number);
         let file = self.at("open", from, self.fs.open(&self.path(from)))?;
+
         let segment_bytes = self.options.segment_bytes;
         let header = SegmentHeader { number, salt: self.salt, segment_bytes, first_batch };
         self.at("write", from, file.write_at(0, &header.encode()))?;
         self.at("sync", from, file.sync_data())?;
         self.at("rename", from, self.fs.rename(&self.path(from), &self.path(to)))?;
         self.sync_dir()?;
+
         let file = self.at("open", to, self.fs.open(&self.path(to)))?;
         self.head = Some(Head { number, file: Arc::clone(&file) });
         self.zero_ahead = (!self.recycled.remove(&spare)).then(|| ZeroAhead::new(segment_bytes));
@@ -169,6 +177,7 @@ impl Disk {
     pub(crate) fn retire(&mut self, number: u64, bytes: u64, disposal: Disposal) -> Result<(), DiskError> {
         let from = FileName::Segment(number);
         let reusable = disposal == Disposal::Reuse && bytes == self.options.segment_bytes;
+
         if disposal == Disposal::Quarantine {
             let to = self.path(FileName::Quarantined(number));
             self.at("rename", from, self.fs.rename(&self.path(from), &to))?;
@@ -211,19 +220,22 @@ impl Disk {
 
     /// Prepares a spare. `used_bytes` is the current size of the log.
     pub(crate) fn prepare(&mut self, used_bytes: u64, bounds: Bounds) -> Result<Prepared, DiskError> {
-        let (total, quota) = (self.options.segment_bytes, bounds.quota_bytes);
+        let total = self.options.segment_bytes;
+        let quota = bounds.quota_bytes;
         if used_bytes + total > quota {
             return Ok(Prepared::Full(format!("{used_bytes} bytes are in use and the quota is {quota} bytes")));
         }
         if let Some(reason) = self.shortage(total, bounds.keep_free_bytes) {
             return Ok(Prepared::Full(reason));
         }
+
         let name = FileName::Preparing;
         let file = match self.at("create", name, self.fs.create(&self.path(name))) {
             // The file was not created, so there is nothing to remove.
             Err(error) if is_full(&error.source) => return Ok(Prepared::Full(error.to_string())),
             created => created?,
         };
+
         match self.reserve(name, &*file, total) {
             Ok(()) => Ok(Prepared::Ready),
             Err(error) if is_full(&error.source) => {

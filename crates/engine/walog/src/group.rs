@@ -151,6 +151,7 @@ impl Group {
         self.holes.retain(|index, _| *index > upto.index);
         let gone = self.slots.iter().take_while(|slot| slot.id.index <= upto.index).count();
         let gone: Vec<Slot> = self.slots.drain(..gone).collect();
+
         // Otherwise the index would keep its peak capacity forever.
         if self.slots.capacity() / 4 > self.slots.len() {
             self.slots.shrink_to(2 * self.slots.len());

@@ -49,7 +49,8 @@ impl Found {
     /// cache, so a replica that catches up would otherwise wait for the disk once per entry.
     fn is_close_before(&self, next: &Found) -> bool {
         let (Some(this), Some(next)) = (self.slot(), next.slot()) else { return false };
-        let (this_at, next_at) = (this.place, next.place);
+        let this_at = this.place;
+        let next_at = next.place;
         this_at.segment == next_at.segment && this_at.position / READ_SPAN_BYTES == next_at.position / READ_SPAN_BYTES
     }
 }
@@ -214,10 +215,12 @@ impl GroupLog {
         if let Err(error) = self.shared.check_size(&sizes) {
             return done(Err(error));
         }
+
         self.admitted(class, &sizes, done, |state, done| {
             let mut last = state.groups.get(&self.group).and_then(Group::last);
             for entry in &entries {
-                let (group, id) = (self.group, entry.id);
+                let group = self.group;
+                let id = entry.id;
                 assert!(Group::continues(last, id), "group {group}: entry {id} does not continue {last:?}");
                 last = Some(id);
             }
@@ -347,12 +350,14 @@ impl GroupLog {
         if let Some(reason) = &state.poisoned {
             return Err(LogError::Poisoned(reason.clone()));
         }
-        let (mut found, mut bytes) = (Vec::new(), 0);
+        let mut found = Vec::new();
+        let mut bytes = 0;
         let group = state.group_mut(self.group)?;
         let first = group.first_index();
         if indexes.start < first && !indexes.is_empty() && group.last().is_some() {
             return Err(LogError::Purged { index: indexes.start, first });
         }
+
         for index in indexes {
             let Some(slot) = state.groups.get(&self.group).and_then(|group| group.slot(index)) else { break };
             bytes += u64::from(slot.body_bytes);
@@ -376,14 +381,17 @@ impl GroupLog {
         let (Some(Found::OnDisk { slot: first, file }), Some(last)) = (run.first(), slots.last()) else {
             unreachable!("only entries on disk form a run")
         };
-        let (position, name) = (first.place.position, State::file_name(first.place.segment));
+        let position = first.place.position;
+        let name = State::file_name(first.place.segment);
         let Some(file) = file else {
             return Err(LogError::Corrupt { file: name, position, reason: "the segment is missing".to_owned() });
         };
+
         let mut raw = vec![0u8; (frame_end(last) - position) as usize];
         if let Err(error) = file.read_at(position, &mut raw) {
             return Err(LogError::Unreadable { file: name, position, reason: error.to_string() });
         }
+
         let checksummer = {
             let mut state = self.shared.state.lock();
             state.counters.disk_reads += slots.len() as u64;
@@ -403,6 +411,7 @@ impl GroupLog {
             let file = State::file_name(slot.place.segment);
             self.purged_or(slot, LogError::Corrupt { file, position, reason: reason.to_owned() })
         };
+
         let header = FrameHeader::read(frame, checksummer, position).filter(|header| {
             let expected = (self.group, FrameKind::Entry(slot.kind), slot.id, slot.body_bytes);
             (header.group, header.kind, header.id, header.body_bytes) == expected
@@ -419,7 +428,8 @@ impl GroupLog {
 
     /// A segment may be recycled during a read. That means the entry was purged, not corrupted.
     fn purged_or(&self, slot: &Slot, corrupt: LogError) -> LogError {
-        let (mut state, index) = (self.shared.state.lock(), slot.id.index);
+        let mut state = self.shared.state.lock();
+        let index = slot.id.index;
         let Some(group) = state.groups.get_mut(&self.group) else { return LogError::Purged { index, first: 0 } };
         if group.slot(index).is_none_or(|now| now.place != slot.place) {
             return LogError::Purged { index, first: group.first_index() };

@@ -115,7 +115,9 @@ impl Recovery<'_> {
 
     /// Returns the segments, the usable spares and the highest quarantined number. Removes unusable spares.
     fn list(&self) -> Result<(BTreeSet<u64>, BTreeSet<u64>, u64), OpenError> {
-        let (mut numbers, mut spares, mut last_quarantined) = (BTreeSet::new(), BTreeSet::new(), 0);
+        let mut numbers = BTreeSet::new();
+        let mut spares = BTreeSet::new();
+        let mut last_quarantined = 0;
         for name in self.io("list", self.dir.to_owned(), self.fs.list(self.dir))? {
             match FileName::parse(&name) {
                 Some(FileName::Segment(number)) => {
@@ -138,6 +140,7 @@ impl Recovery<'_> {
                 None => {}
             }
         }
+
         self.io("sync", self.dir.to_owned(), self.fs.sync_dir(self.dir))?;
         Ok((numbers, spares, last_quarantined))
     }
@@ -184,13 +187,16 @@ impl Recovery<'_> {
         let mut segments = BTreeMap::new();
         let mut expected = found.values().next().and_then(|first| first.header.map(|header| header.first_batch));
         let mut end = Location { segment: 0, position: SEGMENT_START };
-        let (mut any_corruption, mut last_batch) = (false, None);
+        let mut any_corruption = false;
+        let mut last_batch = None;
+
         for (number, segment) in &found {
             if end.segment > 0 && *number != end.segment + 1 {
                 any_corruption = true;
                 let place = Location { segment: end.segment + 1, position: 0 };
                 replay.unattributed(place, "the segment is missing");
             }
+
             let next = found.get(&(number + 1));
             let end_ordinal = next.and_then(|next| next.header.map(|header| header.first_batch));
             let scanned;
@@ -199,12 +205,13 @@ impl Recovery<'_> {
             any_corruption |= corrupt;
             end = Location { segment: *number, position: scanned.end };
             let file = Some(Arc::clone(&segment.file));
-            let (keep, rosterless) = (corrupt, scanned.rosterless);
-            segments.insert(*number, Segment { file, bytes: segment.bytes, live: 0, keep, rosterless });
+            let rosterless = scanned.rosterless;
+            segments.insert(*number, Segment { file, bytes: segment.bytes, live: 0, keep: corrupt, rosterless });
             if scanned.stopped {
                 break;
             }
         }
+
         // Without this, every failed start with a hole would add a segment.
         any_corruption &= segments[&end.segment].keep || !replay.is_complete();
         let tail = &found[&end.segment];
@@ -218,6 +225,7 @@ impl Recovery<'_> {
         let has_one_batch = last_batch.as_ref().is_some_and(|batch| batch.position == SEGMENT_START);
         let skips_witness = any_corruption && has_one_batch && !segments[&end.segment].keep;
         self.rewrite_tail(end, tail, segment_bytes, last_batch, any_corruption)?;
+
         let mut replayed = replay.finish(end);
         if !self.is_read_only {
             replayed.groups.values_mut().for_each(Group::drop_if_quarantined);
@@ -228,6 +236,7 @@ impl Recovery<'_> {
         for slot in replayed.groups.values().flat_map(Group::slots) {
             segments.get_mut(&slot.place.segment).expect("a slot was read from a segment").live += 1;
         }
+
         // After corruption, the next frame starts a new segment, whose roster records the quarantine.
         let segment_bytes = if any_corruption { 0 } else { segment_bytes };
         Ok(Recovered {
@@ -257,12 +266,14 @@ impl Recovery<'_> {
     ) -> Result<(Scanned, Option<LastBatch>), OpenError> {
         let mut bytes = vec![0u8; found.bytes as usize];
         self.io("read", self.path(FileName::Segment(number)), found.file.read_at(0, &mut bytes))?;
+
         let checksummer = checksummer(self.options, salt, number);
         let first_batch = found.header.map(|header| header.first_batch);
         let is_cut = found.header.is_some_and(|header| found.bytes < header.segment_bytes);
         let planted_bugs = self.planted_bugs();
         let image = SegmentImage { bytes: &bytes, is_cut, number, checksummer, first_batch, end_ordinal, planted_bugs };
         let scanned = image.scan(expected, replay);
+
         // If a later segment exists, this one's batches were synced. A truncated segment is not rewritten, because its
         // length is the evidence of corruption until the quarantine is durable.
         let is_whole = !is_cut && scanned.end <= found.bytes;
@@ -293,6 +304,7 @@ impl Recovery<'_> {
             aligned.extend_from_slice(&bytes);
             self.io("write", path.clone(), tail.file.write_at(position, &aligned))?;
         }
+
         let mut position = end.position;
         let mut block = vec![0u8; BLOCK_BYTES as usize];
         let zeros = vec![0u8; BLOCK_BYTES as usize];

@@ -58,7 +58,8 @@ impl Class {
 
     /// The limits on creating a segment for this class.
     fn bounds(self, state: &State) -> Bounds {
-        let (quota_bytes, keep_free_bytes) = (state.options.quota_bytes, state.keep_free_bytes());
+        let quota_bytes = state.options.quota_bytes;
+        let keep_free_bytes = state.keep_free_bytes();
         match self {
             Self::Entries | Self::Reserved => Bounds { quota_bytes, keep_free_bytes },
             Self::Control => Bounds { quota_bytes: u64::MAX, keep_free_bytes: 0 },
@@ -93,11 +94,13 @@ impl Shared {
                     state.usable()?;
                 }
             }
+
             prepare(&mut state)?;
             let rolls = state.rolls_for(body_bytes.iter().copied());
             if state.has_space(class, rolls) {
                 return Ok(state);
             }
+
             drop(state);
             let mut disk = self.disk.lock();
             match self.prepare_spare(&mut disk, class) {
@@ -159,8 +162,10 @@ impl Shared {
             state.queued_bytes = 0;
             (first.then_some(reason), waiting)
         };
+
         self.queue_space.notify_all();
         self.work.notify_all();
+
         let failed = LogError::Poisoned(error.to_string());
         let completions = incomplete.into_iter().chain(waiting.into_iter().flat_map(|batch| batch.completions));
         for done in completions.filter_map(|completion| completion.done) {
@@ -267,6 +272,7 @@ impl State {
         self.counters.sync_time += took;
         self.counters.frames += u64::from(frames);
         self.counters.bytes_written += buffer.len() as u64;
+
         self.durable = Location { position: place.position + buffer.len() as u64, ..place };
         if place.position > SEGMENT_START {
             self.confirmed_segment = place.segment;
@@ -276,6 +282,7 @@ impl State {
             segment.file = Some(file);
             self.counters.segments_begun += 1;
         }
+
         self.release();
         for (number, count) in completions.iter().flat_map(|completion| &completion.released) {
             *self.released_unconfirmed.entry(*number).or_default() += count;

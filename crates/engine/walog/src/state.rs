@@ -136,7 +136,8 @@ impl State {
 
     /// The number of new segments needed for frames with these body sizes.
     pub(crate) fn rolls_for(&self, body_bytes: impl Iterator<Item = u64>) -> usize {
-        let (mut cursor, sizes) = (self.cursor, self.placement_sizes());
+        let mut cursor = self.cursor;
+        let sizes = self.placement_sizes();
         body_bytes.filter(|bytes| cursor.place(frame_bytes(*bytes), sizes) == Placement::NewSegment).count()
     }
 
@@ -154,6 +155,7 @@ impl State {
                 self.begin_batch();
             }
         }
+
         let ordinal = match kind {
             FrameKind::Roster | FrameKind::Witness => 0,
             _ => {
@@ -162,6 +164,7 @@ impl State {
                 group.frames
             }
         };
+
         let header = FrameHeader { group, kind, ordinal, id, body_bytes: body.len() as u32 };
         let place = self.append_frame(&header, body);
         let encoded = self.pending.back().map_or(0, |batch| batch.buffer.len() as u64);
@@ -170,7 +173,9 @@ impl State {
     }
 
     fn append_frame(&mut self, header: &FrameHeader, body: &[u8]) -> Location {
-        let (segment, start, checksummer) = (self.head, self.cursor.batch_start, self.checksummer(self.head));
+        let segment = self.head;
+        let start = self.cursor.batch_start;
+        let checksummer = self.checksummer(self.head);
         let batch = self.pending.back_mut().expect("a placed frame has an open batch");
         let position = start + batch.buffer.len() as u64;
         let before = batch.buffer.len();
@@ -187,19 +192,26 @@ impl State {
         let mut buffer = reused.unwrap_or_else(|| aligned_buffer(capacity));
         buffer.clear();
         buffer.resize(BATCH_HEADER_BYTES as usize, 0);
+
         self.queued_bytes += BATCH_HEADER_BYTES;
         let place = Location { segment: self.head, position: self.cursor.batch_start };
         let ordinal = self.next_batch;
         self.pending.push_back(Batch { ordinal, place, buffer, frames: 0, completions: Vec::new() });
         self.next_batch += 1;
+
         if self.cursor.batch_start == SEGMENT_START {
-            let rows = self.groups.iter().map(|(id, group)| group.row(*id)).collect();
-            let body = Roster { unknown_suspect: self.unknown.is_some(), rows }.encode();
-            let id = LogId { term: 0, index: 0 };
-            let kind = FrameKind::Roster;
-            let header = FrameHeader { group: GroupId(0), kind, ordinal: 0, id, body_bytes: body.len() as u32 };
-            self.append_frame(&header, &body);
+            self.append_roster();
         }
+    }
+
+    /// Repeats the state of every group, so that earlier segments can be recycled.
+    fn append_roster(&mut self) {
+        let rows = self.groups.iter().map(|(id, group)| group.row(*id)).collect();
+        let body = Roster { unknown_suspect: self.unknown.is_some(), rows }.encode();
+        let id = LogId { term: 0, index: 0 };
+        let kind = FrameKind::Roster;
+        let header = FrameHeader { group: GroupId(0), kind, ordinal: 0, id, body_bytes: body.len() as u32 };
+        self.append_frame(&header, &body);
     }
 
     fn complete_with(&mut self, done: Option<Done>, released: &[Slot]) {
@@ -216,7 +228,9 @@ impl State {
     /// Appends entries that continue the group's log.
     pub(crate) fn append(&mut self, group: GroupId, entries: Vec<Entry>, done: Done) {
         for entry in entries {
-            let (id, kind, body_bytes) = (entry.id, entry.kind, entry.body.len() as u32);
+            let id = entry.id;
+            let kind = entry.kind;
+            let body_bytes = entry.body.len() as u32;
             let place = self.put(group, FrameKind::Entry(kind), id, &entry.body);
             self.segments.get_mut(&place.segment).expect("the frame's segment exists").live += 1;
             let tick = self.cache.insert(group, id.index, u64::from(body_bytes));
@@ -378,6 +392,7 @@ impl State {
         if needed((number, segment)) || dependents.any(needed) {
             return None;
         }
+
         let wanted = self.spares_ready < self.options.spares_wanted() || !self.low_on_space;
         let reuse = wanted && *number >= self.reuse_from && self.disk_bytes() <= self.options.quota_bytes;
         let disposal = match (segment.keep, reuse) {
@@ -385,6 +400,7 @@ impl State {
             (false, false) => Disposal::Remove,
             (false, true) => Disposal::Reuse,
         };
+
         let (number, segment) = self.segments.pop_first()?;
         Some((number, segment.bytes, disposal))
     }

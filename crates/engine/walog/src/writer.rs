@@ -43,6 +43,7 @@ impl Driver {
         if batches.is_empty() {
             return Step::Idle;
         }
+
         let mut in_progress = InProgress { shared: &self.shared, batches, completions: VecDeque::new() };
         while !in_progress.batches.is_empty() {
             if let Err(error) = self.write(&mut disk, &mut in_progress) {
@@ -51,6 +52,7 @@ impl Driver {
             }
         }
         drop(in_progress);
+
         match self.housekeeping(&mut disk) {
             Ok(()) => Step::Wrote,
             Err(error) => {
@@ -103,6 +105,7 @@ impl Driver {
             (on_sync.hook)(took);
             took
         });
+
         if let Some(batch) = in_progress.batches.pop_front() {
             in_progress.completions = self.shared.finish(batch, file, took).into();
         }
@@ -130,9 +133,11 @@ impl Driver {
                 break;
             }
         }
+
         while self.shared.state.lock().take_surplus_spare() {
             disk.remove_spare()?;
         }
+
         let spares_due = self.shared.state.lock().spares_due();
         if disk.spares() < spares_due {
             match self.shared.prepare_spare(disk, Class::Entries)? {
@@ -169,6 +174,7 @@ impl Driver {
                     false
                 }
             };
+
             let step = if timed_out { self.idle() } else { self.step() };
             if step == Step::Stopped {
                 return;

@@ -91,6 +91,7 @@ impl FrameHeader {
     pub(crate) fn append_to(&self, buffer: &mut impl BufMut, body: &[u8], checksummer: Checksummer, position: u64) {
         assert_eq!(body.len() as u64, u64::from(self.body_bytes), "the header states the length of the body");
         assert!(self.is_valid(), "frame {} of entry {} has no successor", self.ordinal, self.id);
+
         let mut raw = [0u8; FRAME_HEADER_BYTES as usize];
         let (kind, flag) = self.kind.code();
         raw[4..8].copy_from_slice(&checksummer.crc(position + FRAME_HEADER_BYTES, body).to_le_bytes());
@@ -103,6 +104,7 @@ impl FrameHeader {
         raw[40..48].copy_from_slice(&self.id.index.to_le_bytes());
         let crc = checksummer.crc(position, &raw[4..]);
         raw[..4].copy_from_slice(&crc.to_le_bytes());
+
         buffer.put_slice(&raw);
         buffer.put_slice(body);
         buffer.put_bytes(0, self.frame_bytes() as usize - raw.len() - body.len());

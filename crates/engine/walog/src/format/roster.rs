@@ -58,6 +58,7 @@ impl RosterRow {
             | flag(self.committed.is_some(), COMMITTED)
             | flag(self.vote.is_some(), VOTE)
             | flag(self.quarantined, QUARANTINED);
+
         out.extend_from_slice(&self.group.0.to_le_bytes());
         out.push(flags);
         out.extend_from_slice(&self.frames.to_le_bytes());
@@ -80,7 +81,10 @@ impl RosterRow {
             let id = LogId { term: input.u64()?, index: input.u64()? };
             Some((flags & bit != 0).then_some(id))
         };
-        let (purged, last, committed) = (id(PURGED)?, id(LAST)?, id(COMMITTED)?);
+        let purged = id(PURGED)?;
+        let last = id(LAST)?;
+        let committed = id(COMMITTED)?;
+
         let vote = if flags & VOTE == 0 {
             None
         } else {

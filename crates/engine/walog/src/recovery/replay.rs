@@ -85,6 +85,7 @@ impl ReplayedGroup {
         resumed.lost_frames += lost_frames;
         resumed.may_be_truncated |= lost_frames > 0 && self.group.committed < Some(last);
         self.group.frames = header.ordinal;
+
         if let FrameKind::Entry(kind) = header.kind {
             let lost_entries = header.id.index.checked_sub(last.index + 1)?;
             // Two entries of one term are in the same leader's log.
@@ -151,6 +152,7 @@ impl Replay {
             self.orphans.entry(id).or_insert_with(orphan).segments.insert(place.segment);
             return;
         }
+
         let read = self.groups.entry(id).or_default();
         read.segments.insert(place.segment);
         if read.group.quarantine.is_none() && header.ordinal != read.group.frames + 1 {
@@ -162,6 +164,7 @@ impl Replay {
             read.resumed = read.resumed.take().and_then(|resumed| read.resume(resumed, header, body, place));
             return;
         }
+
         if header.kind == FrameKind::Vote {
             read.lost_vote = None;
         }
@@ -197,12 +200,14 @@ impl Replay {
                 read.segments.clone_from(&orphan.segments);
             }
         }
+
         if read.group.quarantine.is_some() {
             return;
         }
         if row.quarantined {
             return read.quarantine(row.group, place, "the group was quarantined earlier");
         }
+
         if read.lost_vote.take().is_some() {
             read.group.vote.clone_from(&row.vote);
         }
@@ -219,6 +224,7 @@ impl Replay {
     /// Handles a frame with a valid header and a corrupt body.
     pub(crate) fn corrupt_body(&mut self, header: &FrameHeader, body: &[u8], place: Location) {
         let reason = "the checksum of a frame does not match";
+
         match header.kind {
             FrameKind::Roster | FrameKind::Witness => self.unattributed(place, reason),
             FrameKind::Entry(_) => {
@@ -266,6 +272,7 @@ impl Replay {
             }
             read.segments.extend(&orphan.segments);
         }
+
         for (id, read) in &mut self.groups {
             if let Some(suspicion) = read.suspicion.take().or(read.lost_vote.take()) {
                 read.group.quarantine(suspicion);
@@ -277,6 +284,7 @@ impl Replay {
                 kept.extend(&read.segments);
             }
         }
+
         let unknown = self.unknown;
         let groups = self.groups.into_iter().map(|(id, read)| (id, read.group));
         // Drop removed groups, unless they would then count as unknown and be quarantined.

@@ -108,6 +108,7 @@ impl SegmentImage<'_> {
                 scanned.end = at + whole_blocks(u64::from(header.bytes));
                 continue;
             }
+
             if self.end_ordinal.is_some() && *expected == self.end_ordinal {
                 return scanned;
             }
@@ -125,6 +126,7 @@ impl SegmentImage<'_> {
             if self.planted_bugs.stops_at_corruption {
                 return Scanned { stopped: true, ..scanned };
             }
+
             scanned.corrupt = true;
             // Advance one batch at a time while the headers are readable, since the next batch may be corrupt too.
             let this = self.synced_header(at).filter(|header| Some(header.ordinal) == *expected);
@@ -134,7 +136,9 @@ impl SegmentImage<'_> {
                 (None, None) => (at.max(whole_blocks(self.bytes.len() as u64)), self.end_ordinal),
             };
             self.salvage(at, to, replay);
-            (scanned.end, scanned.last_batch, *expected) = (to, None, next);
+            scanned.end = to;
+            scanned.last_batch = None;
+            *expected = next;
         }
     }
 
@@ -177,7 +181,8 @@ impl SegmentImage<'_> {
     }
 
     fn replay_frames(&self, at: u64, header: &BatchHeader, replay: &mut Replay) {
-        let (mut position, end) = (at + BATCH_HEADER_BYTES, at + u64::from(header.bytes));
+        let mut position = at + BATCH_HEADER_BYTES;
+        let end = at + u64::from(header.bytes);
         while position < end {
             let raw = &self.bytes[position as usize..end as usize];
             let Some(frame) = FrameHeader::read(raw, self.checksummer, position) else { return };
@@ -193,6 +198,7 @@ impl SegmentImage<'_> {
         let lost = Location { segment: self.number, position: from };
         let header = self.synced_header(from).filter(|header| from + u64::from(header.bytes) <= to);
         let end = header.map_or(to.min(self.bytes.len() as u64), |header| from + u64::from(header.bytes));
+
         let mut position = from + BATCH_HEADER_BYTES;
         let mut in_gap = false;
         while position < end {
@@ -211,6 +217,7 @@ impl SegmentImage<'_> {
                 position += FRAME_ALIGN;
                 continue;
             };
+
             in_gap = false;
             if let Some(body) = frame.body(raw, self.checksummer, position) {
                 replay.frame(&frame, body, place);
@@ -223,6 +230,7 @@ impl SegmentImage<'_> {
             }
             position += frame.frame_bytes();
         }
+
         if header.is_none() {
             replay.unattributed(lost, "a batch is corrupt");
         }
