@@ -158,6 +158,7 @@ impl Batch {
                 rest = tail;
                 head
             };
+
             match *recorded {
                 Recorded::Put { family, key, value } => Operation::Put { family, key: take(key), value: take(value) },
                 Recorded::PutShared { family, key, ref value } => Operation::Put { family, key: take(key), value },
@@ -176,6 +177,7 @@ impl Batch {
         let mut rest = Bytes::from(self.data.into_boxed_slice());
         self.recorded.into_iter().map(move |recorded| {
             let mut take = |length: usize| rest.split_to(length);
+
             match recorded {
                 Recorded::Put { family, key, value } => {
                     Change::Set { family, key: take(key), value: Some(take(value)) }

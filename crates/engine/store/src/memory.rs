@@ -122,7 +122,9 @@ impl Store for MemoryStore {
             let reason = "a store without files cannot replace a bucket".to_owned();
             return Err(StoreError::Engine { operation: "rewrite", reason });
         }
-        let (mut state, family) = (self.state.write(), Family::Bucket(rewrite.bucket));
+
+        let mut state = self.state.write();
+        let family = Family::Bucket(rewrite.bucket);
         let mut batch = Batch::new();
         for key in state.family(family)?.keys() {
             if !rewrite.left.iter().any(|range| contains(range, key)) {
@@ -131,6 +133,7 @@ impl Store for MemoryStore {
                 batch.put(family, key, value);
             }
         }
+
         state.apply(&batch);
         state.mark_flushed();
         Ok(None)

@@ -68,12 +68,14 @@ pub(super) fn read(dir: &Path) -> Result<State, OpenError> {
     if content.len() < MAGIC.len() + 8 || !content.starts_with(MAGIC) {
         return Err(corrupt("not a memory checkpoint"));
     }
+
     let body = content.slice(..content.len() - 4);
     let mut rest = body.slice(MAGIC.len()..);
     let found = rest.get_u32();
     if found > FORMAT_VERSION {
         return Err(OpenError::NewerFormat { dir: dir.to_path_buf(), found, supported: FORMAT_VERSION });
     }
+
     if crc_fast::crc32_iscsi(&body) != content.slice(content.len() - 4..).get_u32() {
         return Err(corrupt("memory checkpoint fails its checksum"));
     }

@@ -80,6 +80,7 @@ pub(super) fn files_of(db: &Db, name: &str) -> Vec<(i32, [Origin; 2])> {
             let sequence = Origin::Ingested(ffi::rocksdb_livefiles_largest_seqno(files, at));
             (ffi::rocksdb_livefiles_level(files, at), [number, sequence])
         };
+
         // RocksDB lists the newest run first. Sequence numbers give no order, because a compaction may reset them.
         let all = (0..ffi::rocksdb_livefiles_count(files)).rev();
         let own = all.filter(|at| text(ffi::rocksdb_livefiles_column_family_name(files, *at)) == name);
@@ -155,7 +156,8 @@ impl<'a> Filtered<'a> {
         unsafe {
             ffi::rocksdb_iter_seek(self.iterator, self.from.as_ptr().cast(), self.from.len());
             while ffi::rocksdb_iter_valid(self.iterator) != 0 {
-                let (mut key_bytes, mut value_bytes) = (0, 0);
+                let mut key_bytes = 0;
+                let mut value_bytes = 0;
                 let key = ffi::rocksdb_iter_key(self.iterator, &raw mut key_bytes);
                 let value = ffi::rocksdb_iter_value(self.iterator, &raw mut value_bytes);
                 if visit(bytes(key, key_bytes), bytes(value, value_bytes)).is_break() {

@@ -137,6 +137,7 @@ impl RocksStore {
             }
         }
         self.db.write_opt(batch, &write_options())?;
+
         let others = held.keys().copied().filter(|column| *column != Column::Ledger);
         let handles: Vec<Handle<'_>> = others.chain([Column::Ledger]).map(|column| self.handle(column)).collect();
         self.db.flush_cfs_opt(&handles.iter().collect::<Vec<_>>(), &FlushOptions::default())
@@ -179,12 +180,14 @@ impl RocksStore {
             if files.is_some_and(|files| files < u64::from(files_min.unsigned_abs())) {
                 continue;
             }
+
             let bytes = self.db.property_int_value_cf(&family, properties::LIVE_SST_FILES_SIZE).ok().flatten();
             let needed = bytes.map_or(0, |bytes| bytes + bytes / 2).saturating_add(self.compaction_reserve_bytes);
             let is_disabled = !self.files.can_compact(needed);
             if is_disabled == was_disabled {
                 continue;
             }
+
             let option = [("disable_auto_compactions", if is_disabled { "true" } else { "false" })];
             if let Err(error) = self.db.set_options_cf(&family, &option) {
                 tracing::warn!(dir = %self.dir().display(), %error, "cannot change the compaction setting of a bucket");

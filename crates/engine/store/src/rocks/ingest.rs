@@ -95,12 +95,14 @@ impl<'db> Ingestion<'db> {
         let families: Vec<RawFamily> = self.files.iter().map(|(family, _)| family.inner()).collect();
         let paths: Vec<CString> = self.files.iter().map(|(_, path)| c_path(path)).collect();
         let paths: Vec<*const c_char> = paths.iter().map(|path| path.as_ptr()).collect();
+
         // While a snapshot exists, every file gets the next sequence number, which `write_file` has recorded in it.
         let _snapshot = self.db.snapshot();
         // SAFETY: both arrays have one valid element per file, and outlive the call.
         let prepared = checked(|error| unsafe {
             anabranch_ingestion_prepare(self.db.as_raw_ptr(), families.as_ptr(), paths.as_ptr(), paths.len(), error)
         })?;
+
         // RocksDB removes its links if the commit fails, but a MANIFEST whose sync failed may list them.
         let mut spares = Vec::new();
         if let Err(error) = self.link_spares(&mut spares) {
@@ -110,6 +112,7 @@ impl<'db> Ingestion<'db> {
             return Err(format!("IO error: cannot link an SST file in {}: {error}", self.db.path().display()));
         }
         on_linked();
+
         // SAFETY: `prepared` is valid, and is not used again.
         let committed = checked(|error| unsafe { anabranch_ingestion_commit(self.db.as_raw_ptr(), prepared, error) });
         if committed.as_ref().err().is_none_or(|reason| has_corruption_code(reason)) {
@@ -129,6 +132,7 @@ impl<'db> Ingestion<'db> {
             fs::hard_link(path, &spare)?;
             spares.push(spare);
         }
+
         durable::sync_dir(self.db.path())
     }
 }
@@ -167,12 +171,15 @@ fn write_file(
 ) -> Result<(), String> {
     // A file left by an earlier flush may be a link to a live SST file, which must not be truncated.
     let _ = fs::remove_file(path);
-    let (path, host_id) = (c_path(path), ingested_host_id(db.latest_sequence_number() + 1));
+    let path = c_path(path);
+    let host_id = ingested_host_id(db.latest_sequence_number() + 1);
+
     // RocksDB puts a file that overlaps no other into the last level, where small files would never be merged. A
     // tombstone for the empty key makes a bucket's files overlap, so each is a sorted run, as after a memtable flush.
     let needs_overlap = is_bucket && changes.get(&[]).is_none_or(|value| value.is_none());
     let entries = changes.entries().filter(|(key, _)| !(needs_overlap && key.is_empty()));
     let mut entries = needs_overlap.then_some((&[][..], None)).into_iter().chain(entries);
+
     // SAFETY: every pointer is valid for its length during its call, and the writer is destroyed once, at the end.
     unsafe {
         let writer =
@@ -181,14 +188,17 @@ fn write_file(
             checked(|error| ffi::rocksdb_sstfilewriter_open(writer, path.as_ptr(), error))?;
             // A range deletion does not cover the entries of its own file.
             for range in changes.deleted_ranges() {
-                let (from, to) = (range.start.as_ptr().cast(), range.end.as_ptr().cast());
-                let (from_bytes, to_bytes) = (range.start.len(), range.end.len());
+                let from = range.start.as_ptr().cast();
+                let to = range.end.as_ptr().cast();
+                let from_bytes = range.start.len();
+                let to_bytes = range.end.len();
                 checked(|error| {
                     ffi::rocksdb_sstfilewriter_delete_range(writer, from, from_bytes, to, to_bytes, error);
                 })?;
             }
             entries.try_for_each(|(key, value)| {
-                let (start, length) = (key.as_ptr().cast(), key.len());
+                let start = key.as_ptr().cast();
+                let length = key.len();
                 on_written(length + value.map_or(0, |value| value.len()));
                 checked(|error| match value {
                     Some(value) => {
@@ -206,6 +216,7 @@ fn write_file(
             })?;
             checked(|error| ffi::rocksdb_sstfilewriter_finish(writer, error))
         };
+
         let written = write();
         ffi::rocksdb_sstfilewriter_destroy(writer);
         written

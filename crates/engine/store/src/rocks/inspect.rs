@@ -121,6 +121,7 @@ fn check_ledger(
     if !has_version && !is_empty {
         return Err(OpenError::MissingVersion { dir: dir.to_path_buf() });
     }
+
     let mut families = BTreeSet::new();
     for name in names.iter().filter(|name| *name != LEDGER_FAMILY && *name != META_FAMILY) {
         let is_expected = |family: &FamilyNumber| {
@@ -130,6 +131,7 @@ fn check_ledger(
         let family = FamilyNumber::from_name(name).filter(is_expected);
         families.insert(family.ok_or_else(|| OpenError::StrayFamily { dir: dir.to_path_buf(), family: name.clone() })?);
     }
+
     let live = live_buckets(dir, &records, &families)?;
     Ok(Contents { has_version, families, records, live })
 }

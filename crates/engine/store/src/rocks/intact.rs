@@ -36,9 +36,11 @@ impl RocksStore {
         if self.scan_range(family, from, &series.end, Direction::Ascending, &mut advancing(&mut next, visit)).is_ok() {
             return Ok(());
         }
+
         // Every iterator includes the memtables, through which held writes may pass. Reads of files must end before those.
         let (held, _) = self.view(family, drop)?;
         let unflushed = held.range(&series.start, &series.end).next().map_or(&series.end[..], |(key, _)| key);
+
         for _ in 0..ATTEMPTS_MAX {
             let runs = Runs::of(self, bucket, &series.start)?;
             match runs.walk(0..runs.count, &mut next, unflushed, visit) {
@@ -137,6 +139,7 @@ impl<'a> Runs<'a> {
                 self.walk(runs.start..middle, next, to, visit)?;
                 return self.walk(middle..runs.end, next, to, visit);
             }
+
             if *next > from {
                 from.clone_from(next);
                 blocks = 0;
@@ -147,6 +150,7 @@ impl<'a> Runs<'a> {
             if visit(Found::Gap).is_break() {
                 return Err(Stop::Visitor);
             }
+
             let Some(mut end) = self.end_of_block(&runs, &from[..]..to, &reason)? else { break };
             blocks += 1;
             if blocks == 1 {
@@ -206,6 +210,7 @@ impl<'a> Runs<'a> {
         if keys.is_empty() {
             return Ok(None);
         }
+
         // The list of files changes shortly before the version does, so an unknown file also shows a change.
         let has_changed = Cell::new(false);
         let accepts = |file: Properties<'_>| {
@@ -217,6 +222,7 @@ impl<'a> Runs<'a> {
         if version(self.db, &self.family) != self.version {
             return Err(Stop::Changed);
         }
+
         let scanned =
             entries.scan(&mut |key, value| if has_changed.get() { ControlFlow::Break(()) } else { visit(key, value) });
         match scanned {

@@ -29,7 +29,8 @@ pub(super) fn link(dir: &Path, scratch: &Path) -> io::Result<()> {
     fs::create_dir(scratch)?;
     for entry in fs::read_dir(dir.canonicalize()?)? {
         let entry = entry?;
-        let (from, to) = (entry.path(), scratch.join(entry.file_name()));
+        let from = entry.path();
+        let to = scratch.join(entry.file_name());
         if from.extension().is_some_and(|extension| extension == "sst") {
             std::os::unix::fs::symlink(from, to)?;
         } else if from.is_file() {

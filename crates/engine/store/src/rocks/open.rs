@@ -32,6 +32,7 @@ pub(super) fn open(
     if !contents.has_version {
         durable::create_dir(dir).map_err(|source| OpenError::Io { dir: dir.to_path_buf(), source })?;
     }
+
     let files = Files::in_dir(dir);
     let codec = if options.compress { shared.codec.clone() } else { CodecSwitch::default() };
     let found_codec = codec.current();
@@ -44,9 +45,11 @@ pub(super) fn open(
         .into_iter()
         .chain(families.iter().map(|family| ColumnFamilyDescriptor::new(family.name(), found_options.clone())));
     let db = Db::open_cf_descriptors(&database, dir, descriptors).map_err(|error| engine(dir, error))?;
+
     let state = reconcile(dir, &db, contents)?;
     remove_leftovers(dir).map_err(|source| OpenError::Io { dir: dir.to_path_buf(), source })?;
     let columns: Vec<Column> = state.buckets.values().copied().map(Column::Bucket).collect();
+
     let store = RocksStore {
         db,
         bucket_options: shared.bucket(options),
@@ -63,6 +66,7 @@ pub(super) fn open(
         failure: OnceLock::new(),
         files,
     };
+
     columns.into_iter().for_each(|column| store.add_family(column, found_codec));
     store.add_family(Column::Ledger, Codec::Initial);
     store.add_family(Column::Meta, Codec::Initial);
@@ -76,6 +80,7 @@ fn reconcile(dir: &Path, db: &Db, contents: Contents) -> Result<State, OpenError
     if !has_version {
         start_ledger(db).map_err(|error| engine(dir, error))?;
     }
+
     let on_record: BTreeSet<FamilyNumber> = records.iter().map(|(family, _)| *family).collect();
     let unknown = families.difference(&on_record);
     let is_dropped =
@@ -84,6 +89,7 @@ fn reconcile(dir: &Path, db: &Db, contents: Contents) -> Result<State, OpenError
     for family in unknown.chain(dropped.intersection(&families)) {
         db.drop_cf(&family.name()).map_err(|error| engine(dir, error))?;
     }
+
     let newest = families.last().copied().max(on_record.last().copied());
     let next_number = newest.map_or(FamilyNumber(1), FamilyNumber::next);
     let mut state = State::new(live, next_number);
@@ -111,7 +117,9 @@ fn remove_leftovers(dir: &Path) -> std::io::Result<()> {
 }
 
 pub(super) fn engine(dir: &Path, error: rocksdb::Error) -> OpenError {
-    let (is_corrupt, dir, reason) = (super::is_corruption(error.as_ref()), dir.to_path_buf(), error.into_string());
+    let is_corrupt = super::is_corruption(error.as_ref());
+    let dir = dir.to_path_buf();
+    let reason = error.into_string();
     if is_corrupt { OpenError::Corrupt { dir, reason } } else { OpenError::Engine { dir, reason } }
 }
 

@@ -127,6 +127,7 @@ impl RocksStore {
                 state.buckets.values().chain(&state.pending_drops).copied().map(Column::Bucket).collect();
             (families, state.buckets.len() as u64, state.pending_drops.len() as u64, state.flushes_ended)
         };
+
         let mut stats = StoreStats {
             buckets,
             memtable_bytes: self.charge.bytes(),
@@ -138,6 +139,7 @@ impl RocksStore {
             corrupt: self.files.is_corrupt() || self.files.has_found_corruption(),
             ..StoreStats::default()
         };
+
         for column in [Column::Ledger, Column::Meta].into_iter().chain(families) {
             // The column family may not exist yet, or may have been removed since it was listed.
             let Some(handle) = self.find_handle(column) else { continue };

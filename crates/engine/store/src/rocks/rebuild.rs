@@ -60,9 +60,11 @@ impl RocksStore {
         let listed = scratch.canonicalize().map_err(io)?.join("listed");
         link(dir, &listed).map_err(io)?;
         ingest::restore_spares(&listed).map_err(io)?;
+
         let database = shared.database(options);
         let names = Db::list_cf(&database, &listed).map_err(|error| engine(dir, error))?;
         let files = open_read_only(&listed, &names, options, shared)?.live_files();
+
         let mut tables = Vec::new();
         let mut left_out = Vec::new();
         for file in files.map_err(|error| engine(dir, error))? {
@@ -75,6 +77,7 @@ impl RocksStore {
                 Err(reason) => return Err(OpenError::Corrupt { dir: dir.to_owned(), reason }),
             }
         }
+
         if left_out.is_empty() {
             return Ok(None);
         }
@@ -96,6 +99,7 @@ impl RocksStore {
         for Table { number, .. } in &tables {
             std::os::unix::fs::symlink(table::path(dir, *number), table::path(scratch, *number)).map_err(io)?;
         }
+
         let fixed = [LEDGER_FAMILY, META_FAMILY].map(str::to_owned);
         manifest::write(scratch, &fixed, &tables).map_err(io)?;
         let ledger = Db::open_cf_for_read_only(&shared.database(options), scratch, [LEDGER_FAMILY], false);
@@ -103,10 +107,12 @@ impl RocksStore {
             ledger::records(&ledger.map_err(|error| engine(dir, error))?).map_err(|error| unreadable(dir, error))?;
         let live = records.iter().filter(|(_, record)| matches!(record, Record::Live(_)));
         let buckets: Vec<String> = live.map(|(family, _)| family.name()).collect();
+
         assign_unnamed(&mut tables, &buckets);
         let unnamed = tables.iter().filter(|table| table.family.is_empty());
         left_out.extend(unnamed.map(|table| format!("the bucket of {:06}.sst is unknown", table.number)));
         manifest::write(scratch, &[&fixed[..], &buckets].concat(), &tables).map_err(io)?;
+
         // A compaction would copy a bucket into `scratch`.
         let options = StoreOptions { compaction_reserve_bytes: u64::MAX, ..options.clone() };
         Ok((RocksStore::open(scratch, &options, shared)?, left_out))

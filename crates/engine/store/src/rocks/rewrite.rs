@@ -59,19 +59,25 @@ impl RocksStore {
         // A file left by an earlier rewrite may be a link to a live SST file, which must not be truncated.
         let _ = std::fs::remove_file(&path);
         rewrite.files.push(path.clone());
+
         let host_id = format!("db_host_id={REWRITTEN_FOR}{}", target.name());
         let options = self.codec.current().applied_to(&self.bucket_options).get_options_from_string(host_id);
         let options = options.map_err(|error| translate(OPERATION, error))?;
         let mut writer = SstFileWriter::create(&options);
         writer.open(&path).map_err(|error| translate(OPERATION, error))?;
-        let (family, step_bytes) = (Family::Bucket(rewrite.bucket), rewrite.step_bytes);
-        let (mut entries, mut bytes) = (0_usize, 0_usize);
+
+        let family = Family::Bucket(rewrite.bucket);
+        let step_bytes = rewrite.step_bytes;
+        let mut entries = 0_usize;
+        let mut bytes = 0_usize;
         for (key, value) in rewrite.supplied.take().into_iter().flatten() {
             entries += 1;
             writer.put(key, value).map_err(|error| translate(OPERATION, error))?;
         }
+
         while let Some(range) = rewrite.left.pop_front() {
-            let (mut next, mut written) = (None, Ok(()));
+            let mut next = None;
+            let mut written = Ok(());
             self.scan_range(family, &range.start, &range.end, Direction::Ascending, &mut |key, value| {
                 if entries > 0 && bytes >= step_bytes {
                     next = Some(key.to_vec());
@@ -88,6 +94,7 @@ impl RocksStore {
                 break;
             }
         }
+
         if entries == 0 {
             // An SST file cannot be empty.
             rewrite.files.pop();

@@ -35,6 +35,7 @@ impl RocksStore {
         let file_from = |lowest| Ok(self.view(bucket, |handle| next_file(&self.db, &handle, lowest))?.1.flatten());
         let (first, first_key) =
             from.split_first_chunk().map_or((0, &[][..]), |(file, key)| (u64::from_be_bytes(*file), key));
+
         let mut lowest = first;
         while let Some(number) = file_from(lowest)? {
             let path = self.dir().join(format!("{number:06}.sst"));
@@ -44,6 +45,7 @@ impl RocksStore {
                     visit(key, value).map_break(|()| rest = Some([&number.to_be_bytes(), key].concat()))
                 })
             });
+
             match read {
                 Ok(ControlFlow::Break(())) => return Ok(rest),
                 // A file that the bucket no longer lists may be missing.

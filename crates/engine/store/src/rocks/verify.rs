@@ -20,12 +20,14 @@ pub(super) fn read_all(dir: &Path, is_wanted: &dyn Fn() -> bool) -> Result<(), S
     options.set_max_open_files(OPEN_FILES_MAX);
     let families = Db::list_cf(&options, dir).map_err(failed)?;
     let copy = Db::open_cf_for_read_only(&options, dir, &families, false).map_err(failed)?;
+
     for family in &families {
         let handle = copy.cf_handle(family).expect("opened above");
         let mut options = ReadOptions::default();
         options.fill_cache(false);
         options.set_readahead_size(READ_BYTES);
         let mut entries = copy.raw_iterator_cf_opt(&handle, options);
+
         entries.seek_to_first();
         while entries.valid() {
             if !is_wanted() {

@@ -134,10 +134,12 @@ impl RocksStore {
             }
         }
         self.check_not_failed()?;
+
         let mut state = self.state.lock();
         batch.check(|bucket| state.buckets.contains_key(&bucket))?;
         let batch_bytes = batch.bytes();
         let entries: usize = batch.into_changes().map(|change| state.apply(change)).sum();
+
         let bytes = (batch_bytes + entries * ENTRY_BYTES) as u64;
         self.unflushed_bytes.fetch_add(bytes, Ordering::Relaxed);
         self.charge.add(bytes);

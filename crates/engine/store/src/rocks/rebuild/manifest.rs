@@ -43,10 +43,12 @@ pub(super) fn write(dir: &Path, families: &[String], tables: &[Table]) -> io::Re
             records.extend(file.bytes(&bound(&[])).bytes(&bound(KEYS_END)).numbers(&[table.sequence; 2]).record());
         }
     }
+
     let next_file = tables.iter().map(|table| table.number).max().unwrap_or(1) + 1;
     let sequence = tables.iter().map(|table| table.sequence).max().unwrap_or(0);
     let counters = Edit::of(&[LOG_NUMBER, 0, NEXT_FILE_NUMBER, next_file, LAST_SEQUENCE, sequence]);
     records.extend(counters.numbers(&[LAST_COLUMN_FAMILY, families.len() as u64]).record());
+
     fs::write(dir.join(NAME), records)?;
     fs::write(dir.join("CURRENT"), format!("{NAME}\n"))
 }
