@@ -58,7 +58,8 @@ impl<'a> Reader<'a> {
 
     pub(crate) fn range(&mut self, what: &'static str) -> Result<HashKeyRange, Malformed> {
         let invalid = self.malformed(what);
-        let (start, end) = (HashKey(self.u128(what)?), HashKey(self.u128(what)?));
+        let start = HashKey(self.u128(what)?);
+        let end = HashKey(self.u128(what)?);
         HashKeyRange::new(start, end).map_err(|_| invalid)
     }
 
@@ -85,7 +86,8 @@ impl<'a> Reader<'a> {
 
     /// `length` bytes, shared with the source if that is possible.
     pub(crate) fn slice(&mut self, length: usize, what: &'static str) -> Result<Bytes, Malformed> {
-        let (start, slice) = (self.at, self.take(length, what)?);
+        let start = self.at;
+        let slice = self.take(length, what)?;
         Ok(self.shared.map_or_else(|| Bytes::copy_from_slice(slice), |shared| shared.slice(start..self.at)))
     }
 

@@ -99,6 +99,7 @@ impl GroupState {
             // Not even `applied` changes. Reads return it as their position, which must stay below the child's records.
             return Bytes::from_static(FROZEN_OUTCOME);
         }
+
         self.applied = log_index;
         let response = match command {
             Command::Put(put) => put.apply(self, log_index, effects),
@@ -119,6 +120,7 @@ impl GroupState {
             Command::Tier(tier) => tier.apply(self, effects).encode(),
             Command::ForgetShards(forget) => forget.apply(self, effects).encode(),
         };
+
         effects.group_row = Some(self.group_row());
         response
     }

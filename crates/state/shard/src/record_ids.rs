@@ -34,7 +34,8 @@ pub(crate) fn write_ids(out: &mut impl BufMut, ids: &[RecordId]) {
 pub(crate) fn read_ids(reader: &mut Reader<'_>) -> Result<Vec<RecordId>, Malformed> {
     let mut ids = Vec::new();
     for _ in 0..reader.varint("run count")? {
-        let (writer, settled_below) = (WriterId(reader.u128("writer")?), reader.varint64("settled below")?);
+        let writer = WriterId(reader.u128("writer")?);
+        let settled_below = reader.varint64("settled below")?;
         let invalid = reader.malformed("record numbers");
         let numbers = reader.borrowed("record numbers")?;
         // Scattered numbers take about a byte each.
@@ -58,14 +59,16 @@ pub(crate) fn write_numbers(out: &mut impl BufMut, mut expected: u64, mut ids: &
             tokens.varint(u32::try_from(count).expect("an item has at most 65,535 records"));
         }
         let (written, rest) = ids.split_at(count.max(1));
-        (expected, ids) = (written[written.len() - 1].number.wrapping_add(1), rest);
+        expected = written[written.len() - 1].number.wrapping_add(1);
+        ids = rest;
     }
     out.string(&tokens);
 }
 
 /// Calls `each` with every number, and returns their count, which is 1 to [`PUT_RECORDS_MAX`].
 pub(crate) fn read_numbers(tokens: &[u8], mut expected: u64, mut each: impl FnMut(u64)) -> Result<u32, Malformed> {
-    let (mut reader, mut total) = (Reader::of_slice(tokens), 0);
+    let mut reader = Reader::of_slice(tokens);
+    let mut total = 0;
     loop {
         let invalid = reader.malformed("record number");
         let token = reader.varint64("record number")?;

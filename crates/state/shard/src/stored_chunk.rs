@@ -147,7 +147,8 @@ impl StoredChunk {
     /// # Errors
     /// [`Malformed`] when it does not follow the layout.
     pub fn read_list(bytes: &Bytes) -> Result<Vec<Self>, Malformed> {
-        let (mut reader, mut chunks) = (Reader::new(bytes), Vec::new());
+        let mut reader = Reader::new(bytes);
+        let mut chunks = Vec::new();
         while !reader.is_empty() {
             chunks.push(StoredChunk::read(&mut reader)?);
         }
@@ -155,7 +156,8 @@ impl StoredChunk {
     }
 
     pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
-        let (last, arrival) = (counter(reader, "counter")?, reader.timestamp("arrival")?);
+        let last = counter(reader, "counter")?;
+        let arrival = reader.timestamp("arrival")?;
         let length = reader.u32("chunk length")?;
         StoredChunk::new(last, arrival, reader.slice(length as usize, "chunk")?)
     }

@@ -80,11 +80,15 @@ impl CreateShards {
         if let Err(rejection) = self.check(state) {
             return Outcome::Rejected(rejection);
         }
-        let (stream, retention, change) = (self.stream, self.retention, self.retention_change);
+
+        let stream = self.stream;
+        let retention = self.retention;
+        let change = self.retention_change;
         if state.streams.get(&stream).is_some_and(|known| known.retention_change < change) {
             // The group may have missed the change, if its shards of the stream had already expired.
             SetRetention { stream, retention, change }.retain(state, effects);
         }
+
         // A late repetition must not bring back a stream that a split has moved away.
         let has_moved = |shard: &NewShard| state.has_moved(self.stream, shard.epoch.shard);
         let has_left = !self.shards.is_empty() && self.shards.iter().all(has_moved);
@@ -106,7 +110,9 @@ impl CreateShards {
             effects.put_row(RowKey::Stream(stream.uid).encode(), stream.encode());
             state.streams.insert(stream.uid, stream);
         }
-        let (mut new, mut existing) = (0, 0);
+
+        let mut new = 0;
+        let mut existing = 0;
         for shard in self.shards {
             if state.number_of(self.stream, shard.epoch.shard).is_some() {
                 existing += 1;

@@ -45,6 +45,7 @@ impl DropStream {
             return Outcome::Dropped { shards: 0 };
         }
         effects.delete_row(RowKey::Stream(self.stream).encode());
+
         let of_stream = (self.stream, ShardId(0))..=(self.stream, ShardId(u32::MAX));
         let numbers: Vec<_> = state.numbers.range(of_stream).map(|(id, no)| (*id, *no)).collect();
         for (id, no) in &numbers {
@@ -54,6 +55,7 @@ impl DropStream {
             }
             effects.delete_row(RowKey::Shard(*no).encode());
         }
+
         state.trim(effects);
         effects.dropped.push(self.stream);
         Outcome::Dropped { shards: u32::try_from(numbers.len()).expect("shards are numbered in 32 bits") }

@@ -86,7 +86,8 @@ impl ImportChunks {
     }
 
     pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
-        let (stream, shard) = (StreamUid(reader.u64("stream uid")?), ShardId(reader.u32("shard id")?));
+        let stream = StreamUid(reader.u64("stream uid")?);
+        let shard = ShardId(reader.u32("shard id")?);
         let now = reader.timestamp("now")?;
         let count = reader.u32("chunk count")?;
         let chunks = (0..count).map(|_| StoredChunk::read(reader)).collect::<Result<_, _>>()?;
@@ -98,25 +99,31 @@ impl ImportChunks {
         let Some(policy) = state.policy.filter(|_| state.has_extents()) else {
             return Outcome::Rejected(Rejection::NotInitialized);
         };
+
         let sent = count(&self.chunks);
         if let Err(rejection) = self.keep_new_chunks(state) {
             return Outcome::Rejected(rejection);
         }
         let outcome = Outcome::Created { new: count(&self.chunks), existing: sent - count(&self.chunks) };
         let (Some(oldest), Some(newest)) = (self.chunks.first(), self.chunks.last()) else { return outcome };
+
         let no = state.numbers[&(self.stream, self.shard)];
         let shard = state.shards.get_mut(&no).expect("every number has a shard");
         let start = Counter::new(state.generation, log_index, 0);
         let rules = RetentionRules { policy: &policy, streams: &state.streams };
         state.buckets.close_due(start, self.now, rules, effects);
         let bucket = state.buckets.open_for(shard, start, self.now, rules, effects);
+
         for chunk in &self.chunks {
             let key = ChunkKey { shard: no, last: chunk.last, arrival: chunk.arrival };
             state.digest.add(&key.encode());
             state.digest.add(&chunk.checksum.to_be_bytes());
             bucket.put(key, chunk.value.clone(), effects);
         }
-        let (first, last, arrival) = (oldest.first, newest.last, newest.arrival);
+
+        let first = oldest.first;
+        let last = newest.last;
+        let arrival = newest.arrival;
         let bytes = self.chunks.iter().map(|chunk| plain_chunk_bytes(&chunk.value) as u64).sum();
         shard.newest = Some(Newest { last, arrival });
         effects.put_extent(no, shard.add_extent(Extent { bucket: bucket.id, first, last, arrival, bytes }));
@@ -126,10 +133,12 @@ impl ImportChunks {
     /// Removes the chunks to skip, and checks that the others can follow the shard's records.
     fn keep_new_chunks(&mut self, state: &GroupState) -> Result<(), Rejection> {
         let shard = state.shard(self.stream, self.shard).ok_or(Rejection::NotFound)?;
-        let (visible_from, mut previous) = (state.visible_from(shard), shard.newest);
+        let visible_from = state.visible_from(shard);
+        let mut previous = shard.newest;
         let is_new = |chunk: &StoredChunk| shard.newest.is_none_or(|newest| chunk.last > newest.last);
         let uploaded_to = counter_after(shard.uploaded());
         self.chunks.retain(|chunk| chunk.arrival >= visible_from && chunk.last >= uploaded_to && is_new(chunk));
+
         let end = Counter::new(state.generation, 0, 0);
         for chunk in &self.chunks {
             let follows = previous.is_none_or(|before| chunk.first > before.last && chunk.arrival >= before.arrival);

@@ -59,6 +59,7 @@ impl IndexBucket {
         let Some(bucket) = state.unindexed_buckets().last().copied().filter(|bucket| bucket.id == self.bucket) else {
             return Outcome::Indexed { from };
         };
+
         let fits = |key: &ChunkKey| {
             let next = state.shard_by_no(key.shard).and_then(|shard| shard.extents.first());
             bucket.covers(key) && next.is_none_or(|next| key.last < next.first)
@@ -66,6 +67,7 @@ impl IndexBucket {
         if !self.shards.iter().all(|(key, _)| fits(key)) {
             return Outcome::Indexed { from };
         }
+
         for (key, bytes) in self.shards {
             // The shard's stream may have been dropped.
             let Some(shard) = state.shards.get_mut(&key.shard) else { continue };
@@ -73,6 +75,7 @@ impl IndexBucket {
             shard.extents.insert(0, extent);
             effects.put_extent(key.shard, extent);
         }
+
         state.buckets.indexed_from = Some(bucket.id);
         state.trim(effects);
         Outcome::Indexed { from: bucket.id }

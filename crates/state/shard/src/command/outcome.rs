@@ -146,6 +146,7 @@ impl Outcome {
             Outcome::Tiered => out.put_u8(10),
             Outcome::Rejected(rejection) => rejection.write(&mut out),
         }
+
         out.into()
     }
 
@@ -159,6 +160,7 @@ impl Outcome {
         if reader.u8("outcome version")? != OUTCOME_VERSION {
             return Err(rejection);
         }
+
         let decoded = match reader.u8("outcome")? {
             1 => Outcome::Initialized { generation: reader.u8("generation")? },
             2 => Outcome::Created { new: reader.u32("new")?, existing: reader.u32("existing")? },
@@ -179,6 +181,7 @@ impl Outcome {
             10 => Outcome::Tiered,
             tag => Outcome::Rejected(Rejection::read(tag, &mut reader)?),
         };
+
         reader.end("outcome")?;
         Ok(decoded)
     }

@@ -102,6 +102,7 @@ impl Put {
             }
             return response.into();
         };
+
         state.follow_leader(self.arrival, effects);
         let mut entry = Entry { log_index, arrival: self.arrival, policy, has_chunks: false };
         let entered = if self.has_future_floor { self.arrival.max(state.requests_from()) } else { self.arrival };
@@ -110,9 +111,7 @@ impl Put {
                 response.extend_from_slice(&outcome);
             } else if !state.requests.covers(request.issued, entered, &policy) {
                 RequestOutcome::TooOld.write(&mut response);
-            } else if state.may_recall(request.items.iter().flat_map(|item| &item.ids))
-                && request.items.iter().any(|item| !state.recall(item.shard, &item.ids).is_empty())
-            {
+            } else if request.overlaps_receipts(state) {
                 RequestOutcome::Overlap.write(&mut response);
             } else {
                 let items = apply_items(request.items, state, &mut entry, effects);
@@ -121,11 +120,20 @@ impl Put {
                 state.requests.record(log_index, entered, request.id, request.issued, &response[start..]);
             }
         }
+
         state.requests.commit(log_index, entered, &policy, effects);
         if let Some(limits) = self.receipts {
             state.receipts.evict(entry.arrival, limits, effects);
         }
         response.into()
+    }
+}
+
+impl PutRequest {
+    /// Whether another attempt has already stored or settled one of its records (I13).
+    fn overlaps_receipts(&self, state: &GroupState) -> bool {
+        state.may_recall(self.items.iter().flat_map(|item| &item.ids))
+            && self.items.iter().any(|item| !state.recall(item.shard, &item.ids).is_empty())
     }
 }
 
@@ -136,9 +144,11 @@ fn apply_items(
     entry: &mut Entry,
     effects: &mut Effects,
 ) -> Vec<ItemOutcome> {
-    let (mut outcomes, mut accepted) = (Vec::with_capacity(items.len()), Vec::new());
+    let mut outcomes = Vec::with_capacity(items.len());
+    let mut accepted = Vec::new();
     for mut item in items {
-        let (shard, ids) = (item.shard, std::mem::take(&mut item.ids));
+        let shard = item.shard;
+        let ids = std::mem::take(&mut item.ids);
         let is_encrypted = chunk::is_encrypted(&item.chunks[0].value);
         let outcome = item.apply(state, entry, effects);
         if let ItemOutcome::Accepted { first, arrival, .. } = outcome
@@ -148,6 +158,7 @@ fn apply_items(
         }
         outcomes.push(outcome);
     }
+
     state.receipts.record(Counter::new(state.generation, entry.log_index, 0), entry.arrival, &accepted, effects);
     outcomes
 }
@@ -176,9 +187,11 @@ impl PutItem {
         if !shard.range.contains(self.hash_keys.start()) || !shard.range.contains(self.hash_keys.end()) {
             return ItemOutcome::OutOfRange;
         }
+
         let arrival = entry.arrival.max(shard.earliest_arrival(dates_from));
         // Continue after an earlier item of the same shard in this entry.
         let first = shard.newest.map_or(start, |newest| newest.last.next().max(start));
+
         let rules = RetentionRules { policy: &entry.policy, streams: &state.streams };
         if !entry.has_chunks {
             state.buckets.close_due(start, entry.arrival, rules, effects);
@@ -186,6 +199,7 @@ impl PutItem {
         }
         let has_extents = state.buckets.indexed_from.is_some();
         let bucket = state.buckets.open_for(shard, start, entry.arrival, rules, effects);
+
         let mut last_bits = first.bits() - 1;
         let mut chunk_bytes = 0;
         for chunk in self.chunks {
@@ -198,6 +212,7 @@ impl PutItem {
             bucket.put(key, chunk.value, effects);
             shard.newest = Some(Newest { last, arrival });
         }
+
         let records = u32::try_from(last_bits + 1 - first.bits()).expect("at most 65,535 records");
         let last = shard.newest.expect("an item has at least one chunk").last;
         assert!(last.log_index() == entry.log_index, "counter {last:?} left the entry {}", entry.log_index);
@@ -233,7 +248,9 @@ fn read_item(reader: &mut Reader<'_>, has_ids: bool, source: &mut ChunkSource<'_
     if chunks == 0 {
         return Err(invalid);
     }
-    let (invalid, before) = (reader.malformed("ids (must match the records)"), source.records);
+
+    let invalid = reader.malformed("ids (must match the records)");
+    let before = source.records;
     let ids = if has_ids { read_ids(reader)? } else { Vec::new() };
     let chunks = (0..chunks).map(|_| read_chunk(reader, source)).collect::<Result<_, _>>()?;
     if !ids.is_empty() && ids.len() != (source.records - before) as usize {

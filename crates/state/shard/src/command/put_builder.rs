@@ -77,7 +77,8 @@ impl PutBuilder {
 
     /// As [`PutBuilder::new`], for a Put whose records can have identities. Every node of the cluster must know it.
     pub fn with_ids(arrival: Timestamp, capacity_bytes: usize, limits: ReceiptLimits) -> Self {
-        let (mut builder, mut encoded) = (PutBuilder::new(arrival, capacity_bytes), Vec::new());
+        let mut builder = PutBuilder::new(arrival, capacity_bytes);
+        let mut encoded = Vec::new();
         limits.write(&mut encoded);
         builder.out[1] = command::IDS_VERSION;
         builder.out.put_slice(&encoded);
@@ -135,9 +136,11 @@ impl PutBuilder {
         if self.has_ids {
             write_ids(&mut self.out, ids);
         }
+
         let request = self.request.as_mut().expect("begin_request comes before begin_item");
         request.items += 1;
-        let (lowest, highest) = (HashKey::MAX, HashKey::MIN);
+        let lowest = HashKey::MAX;
+        let highest = HashKey::MIN;
         let ends_at = (!ids.is_empty()).then(|| request.records_left.wrapping_sub(ids.len() as u32));
         request.item = Some(OpenItem { hash_keys, lowest, highest, chunks: ChunkWriter::default(), ends_at });
     }
@@ -255,7 +258,8 @@ impl OpenRequest {
         self.records_left -= hash_keys.len() as u32;
         let item = self.item.as_mut().expect("begin_item comes before push");
         for hash_key in hash_keys {
-            (item.lowest, item.highest) = (item.lowest.min(hash_key), item.highest.max(hash_key));
+            item.lowest = item.lowest.min(hash_key);
+            item.highest = item.highest.max(hash_key);
         }
         &mut item.chunks
     }

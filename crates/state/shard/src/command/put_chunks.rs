@@ -92,7 +92,9 @@ impl PutChunks {
         mut hash_keys: impl ExactSizeIterator<Item = HashKey>,
         mut sizes: &[u32],
     ) -> Result<Self, Malformed> {
-        let (mut reader, mut chunks, mut infos) = (Reader::new(&bytes), 0_u16, Vec::with_capacity(hash_keys.len()));
+        let mut reader = Reader::new(&bytes);
+        let mut chunks = 0_u16;
+        let mut infos = Vec::with_capacity(hash_keys.len());
         while !reader.is_empty() {
             let invalid = reader.malformed("chunk");
             let length = reader.u32("chunk length")?;
@@ -102,6 +104,7 @@ impl PutChunks {
                 return Err(invalid);
             }
             chunks = chunks.checked_add(1).ok_or(invalid)?;
+
             if chunk::is_compressed(&value) {
                 let total = chunk::compressed_records(&value).map_err(|_| invalid)?.counted_bytes();
                 let own = sizes.split_off(..usize::from(count));
@@ -112,6 +115,7 @@ impl PutChunks {
                 }
                 continue;
             }
+
             let mut records = Reader::of_slice(&value[CHUNK_HEADER_BYTES..]);
             for _ in 0..count {
                 let hash_key = hash_keys.next().ok_or(records.malformed("hash keys (too few)"))?;
@@ -124,6 +128,7 @@ impl PutChunks {
             }
             records.end("end of chunk")?;
         }
+
         if hash_keys.len() > 0 {
             return Err(reader.malformed("hash keys (too many)"));
         }
@@ -270,7 +275,8 @@ struct OpenChunk {
 
 impl ChunkWriter {
     pub fn push(&mut self, out: &mut BytesMut, partition_key: Option<&[u8]>, data: &[u8]) {
-        let (is_encrypted, end) = (partition_key.is_none(), out.len() + chunk::record_bytes(partition_key, data));
+        let is_encrypted = partition_key.is_none();
+        let end = out.len() + chunk::record_bytes(partition_key, data);
         if self
             .open
             .as_ref()
@@ -278,6 +284,7 @@ impl ChunkWriter {
         {
             self.end_chunk(out);
         }
+
         let open = self.open.get_or_insert_with(|| {
             out.put_u32(0);
             let start = out.len();

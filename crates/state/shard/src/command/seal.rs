@@ -47,6 +47,7 @@ impl Seal {
         let Some(shard) = no.and_then(|no| state.shards.get_mut(no)) else {
             return Outcome::Rejected(Rejection::NotFound);
         };
+
         let closed = match shard.state {
             ShardState::Sealed { closed } => closed,
             ShardState::Open => {

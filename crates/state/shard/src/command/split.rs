@@ -74,6 +74,7 @@ impl Split {
     /// A frozen group applies only a step that [thaws](Self::thaws) it.
     pub(crate) fn apply(self, state: &mut GroupState, effects: &mut Effects) -> Outcome {
         let frozen = state.split.take_if(|split| split.stage == SplitStage::Frozen).map(|split| split.shards);
+
         match (self, frozen) {
             // Only extents show which buckets each half needs.
             (Split::Freeze { child, shards }, _) if state.split_stage(child).is_none() && state.is_indexed() => {

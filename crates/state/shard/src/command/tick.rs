@@ -61,13 +61,16 @@ impl Tick {
         if state.ticks() == 0 {
             state.trim_clock = state.trim_clock.max(self.now);
         }
+
         let proven = self.now.min(state.time_for(IDEMPOTENCE_WINDOW_MAX, Duration::ZERO, None));
         state.receipts.evict(proven, ReceiptLimits::NONE, effects);
+
         let end = Counter::new(state.generation, log_index, 0);
         let rules = RetentionRules { policy: &policy, streams: &state.streams };
         // Skip a bucket opened in the future by a leader whose clock is ahead, or every tick would close one. If that
         // clock is set back, the next put closes the bucket.
         state.buckets.close_if(end, effects, |open| open.bucket.opened <= self.now && open.is_aged(self.now, rules));
+
         let horizons = state.streams().map(|stream| stream.visible_from(state.trim_clock));
         let horizon = horizons.fold(state.trim_clock.minus(rules.kept_for()), Timestamp::min);
         let dropped = state.buckets.drop_unindexed_before(horizon, effects);
@@ -80,6 +83,7 @@ impl Tick {
                 shard.newest = shard.newest.filter(|newest| newest.last >= bucket.end);
             }
         }
+
         let dropped = dropped.len() + state.trim(effects);
         let dropped_buckets = u32::try_from(dropped).expect("buckets are numbered in 32 bits");
         Outcome::Ticked { trim_clock: state.trim_clock, dropped_buckets }

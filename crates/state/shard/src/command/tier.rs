@@ -94,6 +94,7 @@ impl Tier {
     pub fn encode(&self) -> Bytes {
         let mut out = vec![command::TIER, command::VERSION];
         out.put_u32(u32::try_from(self.steps.len()).expect("an entry is far below 4 GiB"));
+
         for step in &self.steps {
             match step {
                 TierStep::Configure { stream, version, local_retention } => {
@@ -167,6 +168,7 @@ impl Tier {
                 _ => return Err(invalid),
             });
         }
+
         Ok(Tier { steps })
     }
 
@@ -174,6 +176,7 @@ impl Tier {
         if !state.is_indexed() {
             return Outcome::Rejected(Rejection::NotInitialized);
         }
+
         for step in self.steps {
             match step {
                 TierStep::Configure { stream, version, local_retention } => {
@@ -231,10 +234,12 @@ impl ImportRow {
         if !is_empty || !has_sources || ![Some(last), cut, row.hidden].into_iter().flatten().all(is_earlier) {
             return;
         }
+
         let no = shard.no;
         let stream = state.streams.get_mut(&self.stream).expect("every shard has a stream");
         stream.trim_floor = stream.trim_floor.max(self.visible_from);
         effects.put_row(RowKey::Stream(self.stream).encode(), stream.encode());
+
         // The restore has left out objects that are gone, and no reader may wait for them.
         let is_visible = |mark: &RecordMark| mark.arrival >= stream.trim_floor && mark.counter >= counter_after(cut);
         cut = row.hidden.filter(is_visible).or(cut);
@@ -307,6 +312,7 @@ impl ObjectStep {
     fn apply(self, state: &mut GroupState, (stream, id): (StreamUid, ShardId), effects: &mut Effects) {
         let Some(shard) = state.shard(stream, id) else { return };
         let mut row = shard.tier.as_deref().cloned().unwrap_or_default();
+
         match self {
             ObjectStep::Begin { generation, number, last } => {
                 // Whatever a leader proposes, no later record counts as uploaded.
@@ -337,6 +343,7 @@ impl ObjectStep {
             ObjectStep::Removed(done) => row.remove(done),
             ObjectStep::GiveUp(range) => row.give_up(range),
         }
+
         if row.runs.is_empty() || !row.is_consistent() {
             return;
         }
@@ -376,12 +383,14 @@ impl TierRow {
         if !is_valid || hidden.is_some() != (removal.below > 0) {
             return;
         }
+
         let has_cut = oldest.is_some() && removal.kept_from > self.erased;
         if has_cut || removal.below > self.first {
             let removal = Removal { kept_from: if has_cut { removal.kept_from } else { Counter::ZERO }, ..removal };
             let merged = if self.removals.len() < REMOVALS_MAX { None } else { self.removals.pop() };
             self.removals.push(merged.map_or(removal, |last| last.merge(removal)));
         }
+
         self.lost.retain(|range| range.end > counter_after(hidden));
         self.first = removal.below;
         self.hidden = hidden;
@@ -404,8 +413,10 @@ impl TierRow {
         if range.is_empty() || range.end > counter_after(self.uploaded) {
             return;
         }
+
         let mut lost = self.lost.clone();
-        let (start, end) = (range.start, range.end);
+        let start = range.start;
+        let end = range.end;
         for touching in lost.extract_if(.., |other| other.start <= end && start <= other.end) {
             range = range.start.min(touching.start)..range.end.max(touching.end);
         }

@@ -67,11 +67,13 @@ impl Trim {
             state.last_trim = self.number;
             effects.put_row(RowKey::Trim.encode(), [&[TRIM_ROW_VERSION][..], &self.number.to_be_bytes()].concat());
         }
+
         let end = Counter::new(state.generation, state.applied, 0);
         // Whatever a leader proposes, no later record is hidden.
         for cut in self.cuts.iter().filter(|cut| cut.last.counter < end) {
             cut.apply(state, effects);
         }
+
         if state.has_extents() {
             // Replicas rewrite only closed buckets.
             let live = state.live_bytes();
@@ -86,6 +88,7 @@ impl ShardCut {
     fn apply(&self, state: &mut GroupState, effects: &mut Effects) {
         let shard = state.numbers.get(&(self.stream, self.shard)).and_then(|no| state.shards.get_mut(no));
         let Some(shard) = shard.filter(|shard| self.last.counter >= shard.kept_from()) else { return };
+
         // The arrival bounds those of later records, so it must cover the extents that go.
         let mut arrival = shard.cut.map_or(self.last.arrival, |earlier| earlier.arrival.max(self.last.arrival));
         for extent in shard.extents.extract_if(.., |extent| extent.last <= self.last.counter) {
@@ -98,6 +101,7 @@ impl ShardCut {
             extent.bytes = extent.bytes.saturating_sub(self.bytes.max(1));
             effects.put_extent(shard.no, *extent);
         }
+
         shard.cut = Some(RecordMark { arrival, ..self.last });
         effects.put_row(RowKey::Shard(shard.no).encode(), shard.encode());
     }

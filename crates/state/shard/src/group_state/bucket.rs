@@ -37,7 +37,8 @@ pub struct Bucket {
 impl Bucket {
     /// An open bucket for the entry whose counters begin at `start`. The caller must add a chunk.
     pub(crate) fn empty(id: BucketId, start: Counter, opened: Timestamp) -> Self {
-        let (first_arrival, last_arrival) = (Timestamp::from_millis(u64::MAX), Timestamp::EPOCH);
+        let first_arrival = Timestamp::from_millis(u64::MAX);
+        let last_arrival = Timestamp::EPOCH;
         Bucket { id, start, end: Counter::END, opened, first_arrival, last_arrival, chunk_bytes: 0 }
     }
 

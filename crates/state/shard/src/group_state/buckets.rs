@@ -118,6 +118,7 @@ impl Buckets {
         if let Some(at) = self.open.iter().position(|open| Some(open.bucket.id) == current) {
             return &mut self.open[at].bucket;
         }
+
         let stream = self.indexed_from.and_then(|_| rules.streams.get(&shard.stream));
         let class = stream.map_or(0, |stream| rules.class_of(stream));
         let at = self.open.iter().position(|open| open.class == class).unwrap_or(self.open.len());
@@ -133,7 +134,8 @@ impl Buckets {
 
     /// Drops the closed, unindexed buckets, oldest first, whose newest record arrived before `horizon`.
     pub(crate) fn drop_unindexed_before(&mut self, horizon: Timestamp, effects: &mut Effects) -> Vec<Bucket> {
-        let (mut dropped, indexed_from) = (Vec::new(), self.indexed_from);
+        let mut dropped = Vec::new();
+        let indexed_from = self.indexed_from;
         let is_due =
             |bucket: &mut Bucket| bucket.last_arrival < horizon && indexed_from.is_none_or(|from| bucket.id < from);
         while let Some(bucket) = self.closed.pop_front_if(is_due) {
@@ -145,7 +147,8 @@ impl Buckets {
 
     /// Drops the closed, indexed buckets that are not in `live`. Returns their number.
     pub(crate) fn drop_indexed_except(&mut self, live: &BTreeMap<BucketId, u64>, effects: &mut Effects) -> usize {
-        let (before, indexed_from) = (self.closed.len(), self.indexed_from);
+        let before = self.closed.len();
+        let indexed_from = self.indexed_from;
         self.closed.retain(|bucket| {
             let is_kept = live.contains_key(&bucket.id) || indexed_from.is_none_or(|from| bucket.id < from);
             if !is_kept {

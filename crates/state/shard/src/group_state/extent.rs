@@ -93,7 +93,8 @@ impl GroupState {
         let indexed_from = shard.extents.first().map_or(Counter::END, |extent| extent.first);
         let assumed = self.unindexed_buckets().filter_map(move |bucket| {
             let newest = shard.newest.filter(|newest| newest.last >= bucket.start && bucket.end <= indexed_from)?;
-            let (last, arrival) = (newest.last.min(bucket.end.previous()), newest.arrival.min(bucket.last_arrival));
+            let last = newest.last.min(bucket.end.previous());
+            let arrival = newest.arrival.min(bucket.last_arrival);
             Some(Extent { bucket: bucket.id, first: bucket.start, last, arrival, bytes: 0 })
         });
         assumed.chain(shard.extents.iter().copied())

@@ -35,6 +35,7 @@ impl GroupState {
         row.put_u64(self.requests.deleted_to);
         row.timestamp(self.requests.floor);
         row.put_u64(self.digest.0);
+
         if let Some(from) = self.buckets.indexed_from {
             row.put_u32(from.0);
         }
@@ -59,6 +60,7 @@ impl GroupState {
         if self.applied >= Counter::LOG_INDEX_MAX || self.generation > Counter::GENERATION_MAX {
             return Err(invalid);
         }
+
         self.trim_clock = reader.timestamp("trim clock")?;
         self.next_shard = reader.u32("next shard")?;
         self.buckets.next = reader.u32("next bucket")?;
@@ -66,6 +68,7 @@ impl GroupState {
         self.requests.deleted_to = reader.u64("requests deleted to")?;
         self.requests.floor = reader.timestamp("request floor")?;
         self.digest = Digest(reader.u64("digest")?);
+
         if has_extents {
             self.buckets.indexed_from = Some(BucketId(reader.u32("indexed from")?));
         }
@@ -93,6 +96,7 @@ impl GroupState {
         if let Some(policy) = &self.policy {
             digest.add(&crate::command::init::policy_row(policy));
         }
+
         for stream in self.streams.values() {
             digest.add(&stream.uid.0.to_be_bytes());
             digest.add(&stream.encode());
@@ -112,6 +116,7 @@ impl GroupState {
         for bucket in &self.buckets.closed {
             digest.add(&crate::group_state::bucket::closed_row(bucket));
         }
+
         for (log_index, row) in self.requests.rows() {
             digest.add(&log_index.to_be_bytes());
             digest.add(row);
@@ -121,6 +126,7 @@ impl GroupState {
             digest.add(&log_index.to_be_bytes());
             digest.add(&stream.0.to_be_bytes());
         }
+
         if self.ticks() > 0 {
             digest.add(&self.running.encode());
         }

@@ -92,17 +92,20 @@ impl GroupState {
                 state.load_group_row(row).map_err(|malformed| LoadError::Malformed { key, malformed })?;
             }
         }
+
         for (key, row) in rows {
             let kind = RowKey::decode(&key).ok_or_else(|| LoadError::UnknownKey(key.clone()))?;
             check_version(&key, &row, known_version(kind))?;
             state.load_row(kind, row).map_err(|malformed| LoadError::Malformed { key, malformed })?;
         }
+
         for shard in state.shards.values_mut() {
             shard.extents.sort_by_key(|extent| extent.last);
             shard.newest = shard.extents.last().map(|extent| Newest { last: extent.last, arrival: extent.arrival });
         }
         state.streams.values_mut().for_each(|stream| stream.update_delay(&state.running));
         state.forget_trims();
+
         state.check_relations()?;
         state.load_newest(&mut newest_chunk)?;
         state.load_newest_released();
@@ -113,6 +116,7 @@ impl GroupState {
     fn load_row(&mut self, key: RowKey, row: Bytes) -> Result<(), Malformed> {
         let mut reader = Reader::new(&row);
         reader.u8("row version")?;
+
         match key {
             RowKey::Group => {}
             RowKey::Policy => {
@@ -174,12 +178,14 @@ impl GroupState {
     fn check_relations<E>(&self) -> Result<(), LoadError<E>> {
         let missing = |what: String| Err(LoadError::Missing { what });
         let contradiction = |what: String| Err(LoadError::Contradiction { what });
+
         if self.policy.is_none() && !(self.streams.is_empty() && self.shards.is_empty()) {
             return missing("the policy".to_owned());
         }
         if let Some(shard) = self.shards.values().find(|shard| !self.streams.contains_key(&shard.stream)) {
             return missing(format!("stream {} of shard number {}", shard.stream, shard.no.0));
         }
+
         if let Some(no) = self.shards.keys().chain(self.tombstones.values()).find(|no| no.0 >= self.next_shard) {
             return contradiction(format!("shard number {} was never allocated", no.0));
         }
@@ -192,6 +198,7 @@ impl GroupState {
         if self.next_shard > NUMBERS_MAX || self.buckets.next > NUMBERS_MAX {
             return contradiction("no number for another shard or bucket is left".to_owned());
         }
+
         let invalid = self.invalid_bucket().or_else(|| self.invalid_extent());
         match invalid.or_else(|| self.invalid_stream()).or_else(|| self.invalid_log_index()) {
             Some(what) => contradiction(what),
@@ -214,6 +221,7 @@ impl GroupState {
         if self.buckets.indexed_from.is_some_and(|from| from.0 > self.buckets.next) {
             return Some("the first indexed bucket was never allocated".to_owned());
         }
+
         let ids: BTreeSet<BucketId> = self.buckets.iter().map(|bucket| bucket.id).collect();
         let mut following = self.unindexed_buckets().zip(self.unindexed_buckets().skip(1));
         if ids.len() < self.buckets.count()
@@ -224,6 +232,7 @@ impl GroupState {
         if self.buckets.open.iter().any(|open| self.buckets.is_indexed(open.bucket.id) != self.has_extents()) {
             return Some("an open bucket is not indexed".to_owned());
         }
+
         let wrong = |bucket: &&Bucket| {
             let is_open = self.buckets.open.iter().any(|open| open.bucket.id == bucket.id);
             let ends = if is_open { bucket.end == Counter::END } else { bucket.end <= self.counters_end() };
@@ -242,6 +251,7 @@ impl GroupState {
                 && (bucket.first_arrival..=bucket.last_arrival).contains(&extent.arrival)
                 && next.is_none_or(|next| bucket.is_closed() && extent.last < next.first)
         };
+
         self.shards.values().find_map(|shard| {
             let mut extents = shard.extents.iter().enumerate();
             let (_, wrong) = extents.find(|(at, extent)| !is_valid(extent, shard.extents.get(at + 1)))?;
@@ -269,6 +279,7 @@ impl GroupState {
         if let Some(log_index) = newest.filter(|newest| *newest > self.applied) {
             return Some(format!("a row belongs to entry {log_index}, but the last applied is {}", self.applied));
         }
+
         if self.requests.deleted_to > self.requests.kept_from || self.requests.kept_from > self.applied + 1 {
             return Some("the table of requests is ahead of the log".to_owned());
         }
@@ -306,6 +317,7 @@ impl GroupState {
         let end = self.counters_end();
         let mut left: BTreeSet<ShardNo> =
             self.shards.values().filter(|shard| shard.extents.is_empty()).map(|shard| shard.no).collect();
+
         for bucket in self.buckets.iter().rev().filter(|bucket| !self.buckets.is_indexed(bucket.id)) {
             let mut next = left.last().copied();
             while let Some(no) = next {
@@ -321,6 +333,7 @@ impl GroupState {
                 if !left.remove(&decoded.shard) {
                     continue;
                 }
+
                 if !bucket.covers(&decoded) || decoded.last >= end {
                     let what = format!("newest chunk of shard number {} in bucket {}", decoded.shard.0, bucket.id.0);
                     return Err(LoadError::Contradiction {

@@ -56,6 +56,7 @@ impl Head {
         row.timestamp(self.entered);
         row.put_u128(self.writer.0);
         [self.settled_below, self.highest, self.earlier_bytes].into_iter().for_each(|field| row.varint64(field));
+
         for (place, ids) in runs {
             let top = ids.iter().map(|id| id.number).max().expect("a run has records");
             row.varint(place.shard.0);
@@ -81,7 +82,8 @@ impl Head {
     /// Reads the next run, but not its numbers.
     pub fn read_run<'a>(&self, reader: &mut Reader<'a>) -> Result<Run<'a>, Malformed> {
         let invalid = reader.malformed("run");
-        let (shard, marked) = (ShardNo(reader.varint("shard number")?), reader.varint("position")?);
+        let shard = ShardNo(reader.varint("shard number")?);
+        let marked = reader.varint("position")?;
         let position = u16::try_from(marked >> 1).map_err(|_| invalid)?;
         let arrival = self.entered.plus(Duration::from_millis(reader.varint64("arrival")?));
         let top = self.highest.checked_sub(reader.varint64("top")?).ok_or(invalid)?;

@@ -163,14 +163,17 @@ impl ReceiptTable {
         for (_, _, at) in wanted.iter().take_while(|(_, number, _)| *number < settled_below) {
             known[*at] = Some(Recalled::Settled);
         }
+
         for (slot, head) in receipts.take_while(|(_, head)| head.highest >= lowest) {
-            let (key, mut reader) = (self.slots[slot].key, self.slots[slot].open().1);
+            let key = self.slots[slot].key;
+            let mut reader = self.slots[slot].open().1;
             while !reader.is_empty() {
                 let run = head.read_run(&mut reader).expect(CHECKED);
                 let Place { position, arrival, is_encrypted, .. } = run.place;
                 if run.place.shard != shard || run.top < lowest {
                     continue;
                 }
+
                 let mut counter = Counter::from_bits(key.bits() & !0xffff | u64::from(position)).expect("63 bits");
                 let find = |number| {
                     let from = wanted.partition_point(|(_, other, _)| *other < number);
@@ -211,6 +214,7 @@ impl ReceiptTable {
                 position += run.len();
             }
         }
+
         for (writer, runs) in by_writer {
             let newest = self.of_writer(writer).next_back();
             let mut head = match newest {
@@ -223,6 +227,7 @@ impl ReceiptTable {
                 head.settled_below = head.settled_below.max(id.settled_below);
                 head.highest = head.highest.max(id.number);
             }
+
             if newest.is_some() {
                 self.release(&head, effects);
             }
@@ -258,20 +263,26 @@ impl ReceiptTable {
             self.slots.retain(|slot| !slot.row.is_empty());
         }
         self.drop_leading_gaps();
+
         let Some(from) = self.slots.front().map(|slot| slot.key).filter(|_| self.is_due(now, limits)) else { return };
-        let (mut to, mut evicted) = (from, 0);
+        let mut to = from;
+        let mut evicted = 0;
         while let Some((key, head)) = self.slots.front().map(|slot| (slot.key, slot.open().0))
             && limits.evict(self.bytes + limits.bytes_max / SPARE_PART, head.entered, now)
             && (evicted < EVICTIONS_MAX || self.bytes > limits.bytes_max)
         {
             self.remove(0, head.writer);
             self.drop_leading_gaps();
-            (to, evicted, self.evicted_to) = (key.next(), evicted + 1, self.evicted_to.max(head.entered));
+            to = key.next();
+            evicted += 1;
+            self.evicted_to = self.evicted_to.max(head.entered);
         }
         if self.slots.len() < self.slots.capacity() / 4 {
             self.slots.shrink_to_fit();
         }
-        let (from, to) = (RowKey::Receipt(from).encode(), RowKey::Receipt(to).encode());
+
+        let from = RowKey::Receipt(from).encode();
+        let to = RowKey::Receipt(to).encode();
         effects.mutations.push(Mutation::DeleteRows { from, to });
         let mut row = vec![RECEIPT_ROW_VERSION];
         row.timestamp(self.evicted_to);

@@ -97,6 +97,7 @@ impl RequestTable {
             self.rows_bytes += value.len() as u64;
             self.rows.push_back(Row { log_index, entered: now, value });
         }
+
         while let Some(row) = self.rows.pop_front_if(|row| {
             let is_young = row.entered.plus(policy.request_window / YOUNG_PART) >= now;
             let times = if is_young { YOUNG_TIMES } else { 1 };
@@ -106,8 +107,10 @@ impl RequestTable {
         }) {
             self.forget(&row);
         }
+
         if self.kept_from - self.deleted_to >= DELETE_SPAN {
-            let (from, to) = (RowKey::Requests(self.deleted_to), RowKey::Requests(self.kept_from));
+            let from = RowKey::Requests(self.deleted_to);
+            let to = RowKey::Requests(self.kept_from);
             effects.mutations.push(Mutation::DeleteRows { from: from.encode(), to: to.encode() });
             self.deleted_to = self.kept_from;
         }

@@ -61,6 +61,7 @@ impl RowKey {
     pub(crate) fn encode(self) -> Bytes {
         let mut key = Vec::with_capacity(10);
         key.extend_from_slice(ROWS_FROM);
+
         match self {
             RowKey::Group => key.push(b'g'),
             RowKey::Policy => key.push(b'p'),
@@ -85,6 +86,7 @@ impl RowKey {
         let (kind, id) = key.strip_prefix(ROWS_FROM)?.split_first()?;
         let wide = || id.try_into().ok().map(u64::from_be_bytes);
         let narrow = || id.try_into().ok().map(u32::from_be_bytes);
+
         match kind {
             b'g' => id.is_empty().then_some(RowKey::Group),
             b'p' => id.is_empty().then_some(RowKey::Policy),

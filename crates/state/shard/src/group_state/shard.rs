@@ -89,12 +89,14 @@ impl Shard {
         let version = reader.u8("row version")?;
         let stream = StreamUid(reader.u64("stream uid")?);
         let (epoch, range, parents) = read_shard(&mut reader)?;
+
         let invalid = reader.malformed("shard state");
         let state = match reader.u8("shard state")? {
             0 => ShardState::Open,
             1 => ShardState::Sealed { closed: reader.timestamp("closed")? },
             _ => return Err(invalid),
         };
+
         let cut = match version {
             1 => None,
             2 => Some(read_cut(&mut reader)?),
@@ -102,6 +104,7 @@ impl Shard {
         };
         let tier = (version > 2).then(|| TierRow::read(&mut reader)).transpose()?.map(Box::new);
         reader.end("shard row")?;
+
         Ok(Shard {
             no,
             stream,
@@ -162,6 +165,7 @@ pub(crate) fn read_shard(reader: &mut Reader<'_>) -> Result<(ShardEpoch, HashKey
     if shard.0 >> 31 != 0 || created_s > CREATED_SECONDS_MAX {
         return Err(invalid);
     }
+
     let range = reader.range("hash key range")?;
     let invalid = reader.malformed("parents");
     let parents = match reader.u8("parents")? {

@@ -80,6 +80,7 @@ impl Stream {
             exemption: Exemption::default(),
             delay: Duration::ZERO,
         };
+
         if version > 1 {
             let invalid = reader.malformed("retention change (must not be 0)");
             stream.retention_change = reader.u64("retention change")?;
@@ -99,6 +100,7 @@ impl Stream {
             stream.exemption =
                 Exemption { restored: reader.u64("restored tick")?, confirmed: reader.u64("confirmed tick")? };
         }
+
         reader.end("stream row")?;
         Ok(stream)
     }

@@ -28,6 +28,7 @@ impl GroupState {
         if let Some(cut) = shard.cut.filter(|cut| from <= cut.counter) {
             return visible_from.max(cut.arrival.plus(Duration::from_millis(1)));
         }
+
         let is_old = |bucket| self.buckets.get(bucket).is_none_or(|bucket| bucket.first_arrival < visible_from);
         // A restore leaves out the expired records of earlier generations.
         let may_have_expired = from < Counter::new(self.generation, 0, 0)
@@ -66,6 +67,7 @@ impl GroupState {
         let Some(policy) = self.policy.filter(|_| self.has_extents()) else { return 0 };
         let outlived = self.outlived_buckets();
         self.remove_expired_extents(None, effects);
+
         let live = self.live_bytes();
         let may_close = self.buckets.count() < BUCKETS_MAX;
         let has_garbage = |bucket: &Bucket| {
@@ -73,6 +75,7 @@ impl GroupState {
             let enough = (bucket.chunk_bytes / GARBAGE_PART).max(policy.bucket_bytes / GARBAGE_MIN_PART);
             may_close && bucket.chunk_bytes.saturating_sub(*live_bytes) > enough
         };
+
         let end = Counter::new(self.generation, self.applied, 0);
         self.buckets.close_if(end, effects, |open| outlived.contains(&open.bucket.id) || has_garbage(&open.bucket));
         self.buckets.drop_indexed_except(&live, effects)
@@ -100,7 +103,8 @@ impl GroupState {
     fn remove_expired_extents(&mut self, future: Option<Timestamp>, effects: &mut Effects) {
         for shard in self.shards.values_mut() {
             let stream = self.streams.get(&shard.stream).expect("every shard's stream is in the group");
-            let (no, visible_from) = (shard.no, stream.visible_from(self.trim_clock));
+            let no = shard.no;
+            let visible_from = stream.visible_from(self.trim_clock);
             let buckets = &self.buckets;
             shard.extents.retain(|extent| {
                 let is_expired = extent.arrival < visible_from

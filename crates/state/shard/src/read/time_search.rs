@@ -51,6 +51,7 @@ impl TimeSearch {
         let Some(range) = self.ranges.front_mut() else {
             return Ok(());
         };
+
         let middle = range.middle().bits();
         match key.map(ChunkKey::decode).transpose()? {
             Some(key) if key.shard != self.shard || key.last.bits() < middle => {
@@ -60,6 +61,7 @@ impl TimeSearch {
             Some(_) => (range.high, range.hit) = (middle, true),
             None => range.high = middle,
         }
+
         range.is_probed = true;
         if range.low >= range.high && !range.hit {
             self.ranges.pop_front();
@@ -80,7 +82,8 @@ impl TimeSearch {
 impl SearchRange {
     /// The part of `extent` at or above `from`.
     fn of(extent: Extent, from: Counter) -> Self {
-        let (low, high) = (extent.first.max(from).bits(), extent.last.next().bits());
+        let low = extent.first.max(from).bits();
+        let high = extent.last.next().bits();
         SearchRange { bucket: extent.bucket, low, high, hit: false, is_probed: false }
     }
 
@@ -112,7 +115,9 @@ impl GroupState {
     pub fn horizon_search(&self, shard: ShardNo, from: Counter) -> Option<TimeSearch> {
         let found = self.shard_by_no(shard)?;
         let at = self.visible_from(found);
-        let (mut ranges, mut otherwise) = (VecDeque::new(), from);
+
+        let mut ranges = VecDeque::new();
+        let mut otherwise = from;
         for extent in self.extents_to_read(found).filter(|extent| extent.last >= from && extent.arrival >= at) {
             if self.buckets.get(extent.bucket).is_none_or(|bucket| bucket.first_arrival >= at) {
                 break;

@@ -174,6 +174,7 @@ impl ObjectHeader {
         if reader.u32("object header")? != MAGIC || reader.u8("object version")? != VERSION {
             return Err(Malformed { what: "object signature or version", at: 0 });
         }
+
         let found = ObjectName {
             cluster: ClusterId(reader.u128("cluster")?),
             stream: StreamUid(reader.u64("stream uid")?),
@@ -184,6 +185,7 @@ impl ObjectHeader {
         let previous = read_mark(&mut reader, "previous record")?;
         let earlier_bytes = reader.u64("earlier bytes")?;
         let header = ObjectHeader { name: found, previous, earlier_bytes, pages: read_list(&mut reader, read_page)? };
+
         // The encoding ends with the checksum.
         if header.pages.is_empty() || !bytes.starts_with(&header.encode()) {
             return Err(reader.malformed("header checksum"));
@@ -327,6 +329,7 @@ impl ObjectBuilder {
                 compressible_bytes += chunk.value.len();
             }
         }
+
         // A gateway does not compress small chunks, but many of them together shrink.
         let compressed = (compressible_bytes * 2 > list.len()).then(|| zstd::bulk::compress(&list, ZSTD_LEVEL).ok());
         let last = RecordMark { counter: last.last, arrival: last.arrival };

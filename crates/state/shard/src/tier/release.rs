@@ -76,6 +76,7 @@ impl GroupState {
         if !self.is_indexed() {
             return plan;
         }
+
         let mut waiting: BTreeSet<(StreamUid, BucketId)> = BTreeSet::new();
         for (shard, local) in self.tiered_shards() {
             let own =
@@ -86,6 +87,7 @@ impl GroupState {
                 plan.overdue_bytes = plan.overdue_bytes.saturating_add(extent.bytes);
             }
         }
+
         let lagging: BTreeSet<StreamUid> = waiting.iter().map(|(stream, _)| *stream).collect();
         for (shard, local) in self.tiered_shards() {
             let is_ready = |extent: &&Extent| !waiting.contains(&(shard.stream, extent.bucket));
@@ -93,6 +95,7 @@ impl GroupState {
             if count > 0 {
                 plan.extents.push((shard.no, count));
             }
+
             // During an outage, closing early would only create more buckets.
             let may_close = !lagging.contains(&shard.stream) && self.buckets.count() < BUCKETS_MAX;
             if let Some(bucket) = shard.extents.last().and_then(|extent| self.buckets.get(extent.bucket))
@@ -118,6 +121,7 @@ impl GroupState {
             }
             effects.put_row(RowKey::Shard(no).encode(), shard.encode());
         }
+
         let end = Counter::new(self.generation, self.applied, 0);
         self.buckets.close_if(end, effects, |open| plan.closing.contains(&open.bucket.id));
         self.trim(effects);

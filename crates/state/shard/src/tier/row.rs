@@ -173,6 +173,7 @@ impl TierRow {
         for number in [self.deleted, self.first, self.next, self.uploaded_bytes, self.hidden_bytes] {
             out.put_u64(number);
         }
+
         if self.is_stale {
             out.put_u8(STALE);
         } else {
@@ -183,6 +184,7 @@ impl TierRow {
         }
         out.timestamp(self.since);
         out.put_u64(self.erased.bits());
+
         out.put_u8(u8::try_from(self.runs.len()).expect("the row is consistent"));
         self.runs.iter().for_each(|run| write_run(out, run));
         out.put_u8(u8::try_from(self.removals.len()).expect("removals are merged"));
@@ -220,6 +222,7 @@ impl TierRow {
             removals: read_list(reader, read_removal)?,
             lost: read_list(reader, read_counters)?,
         };
+
         if row.is_consistent() { Ok(row) } else { Err(invalid) }
     }
 }
