@@ -34,6 +34,7 @@ pub(crate) async fn serve(host: &HostedGroup, message: &Bytes) -> Result<Bytes, 
     if !matches!(call, BackupCall::ExportReadable(..)) {
         host.check_leader()?;
     }
+
     match call {
         BackupCall::ExportChunks(stream, shard, from) => {
             host.read_barrier().await?;
@@ -106,6 +107,7 @@ async fn import(replica: &LocalReplica, stream: StreamUid, shard: ShardId, list:
         return Err(corrupt("an import has a compressed chunk, which no backup contains"));
     }
     chunks.iter().try_for_each(StoredChunk::verify).map_err(corrupt)?;
+
     // A new leader's state may be stale. That only repeats work, because apply skips chunks too.
     let newest = {
         let shared = replica.shared();
@@ -113,6 +115,7 @@ async fn import(replica: &LocalReplica, stream: StreamUid, shard: ShardId, list:
         state.shard(stream, shard).and_then(|shard| shard.newest).map(|newest| newest.last)
     };
     chunks.retain(|chunk| Some(chunk.last()) > newest);
+
     if !chunks.is_empty() {
         if replica.has_level(COMPRESSION_LEVEL) {
             let compress = move || chunks.into_iter().map(StoredChunk::compress).collect::<Result<_, _>>();

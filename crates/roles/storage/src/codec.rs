@@ -22,6 +22,7 @@ pub(crate) fn write_mutations(mutations: Vec<Mutation>, command_bytes: usize, ba
     if shares {
         batch.count_pinned(other_bytes);
     }
+
     for mutation in mutations {
         match mutation {
             #[cfg(feature = "planted-bugs")]

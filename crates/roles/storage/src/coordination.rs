@@ -61,7 +61,9 @@ pub(crate) fn start(host: &Arc<HostedGroup>, view: ViewWatch) {
         plain_reads: Turns::default(),
         view: view.clone(),
     });
-    let (host, env) = (Arc::clone(host), host.env().clone());
+
+    let host = Arc::clone(host);
+    let env = host.env().clone();
     env.tasks.spawn_until_stopped("coordination", OnFailure::ShutDown, async move {
         let timers = futures::future::join(timers::assign_leases(&host, view), timers::expire_items(&host));
         futures::future::join(proposals, timers).await;
@@ -72,10 +74,12 @@ pub(crate) fn start(host: &Arc<HostedGroup>, view: ViewWatch) {
 pub(crate) async fn execute(host: &HostedGroup, request: Bytes) -> Result<Bytes, NodeError> {
     host.check_leader()?;
     host.check_writable()?;
+
     let is_small = request.len() <= INLINE_BYTES;
     if !is_small && Request::is_table(&request) {
         return Ok(encode(&execute_in_turn(host, LARGE_REQUESTS, request).await?));
     }
+
     let target = |Request { command, .. }| match command {
         Command::Lease(key, _) => (Some(key), String::new()),
         Command::Table(command) => (None, command.first_table().to_owned()),
@@ -84,7 +88,8 @@ pub(crate) async fn execute(host: &HostedGroup, request: Bytes) -> Result<Bytes,
     let decoded = if is_small {
         decode(&request).map(target)
     } else {
-        let (shared, encoded) = (host.shared(), request.clone());
+        let shared = host.shared();
+        let encoded = request.clone();
         let check = move || {
             let _state = shared.coordination.read();
             decode(&encoded).map(target)
@@ -92,6 +97,7 @@ pub(crate) async fn execute(host: &HostedGroup, request: Bytes) -> Result<Bytes,
         table_work(host, check).await?
     };
     let (key, table) = decoded.map_err(malformed)?;
+
     let executed = match host.coordination()?.batcher.submit(request.clone(), None).await? {
         Some(executed) => executed,
         None => execute_in_turn(host, &table, request).await?,
@@ -107,7 +113,9 @@ async fn execute_in_turn(host: &HostedGroup, table: &str, request: Bytes) -> Res
     let turn = coordination.writes.take(table).await?;
     // Below this level, replicas apply an entry whatever it costs.
     let checks_work = coordination.view.load().feature_level < TABLE_WORK_LEVEL;
-    let (shared, encoded) = (host.shared(), request.clone());
+
+    let shared = host.shared();
+    let encoded = request.clone();
     let check = move || {
         let state = shared.coordination.read();
         decode(&encoded).map(|request: Request| checks_work.then(|| state.reject_expensive(&request)).flatten())
@@ -116,6 +124,7 @@ async fn execute_in_turn(host: &HostedGroup, table: &str, request: Bytes) -> Res
     if let Some(rejection) = rejection.map_err(malformed)? {
         return Ok(rejection);
     }
+
     let executed = coordination.batcher.submit(request, Some(turn)).await?;
     Ok(executed.expect("a request with a turn is always proposed"))
 }
@@ -126,6 +135,7 @@ pub(crate) async fn query(host: &HostedGroup, encoded: Bytes) -> Result<Bytes, N
     let query = (!Query::is_table(&encoded)).then(|| decode::<Query>(&encoded)).transpose().map_err(malformed)?;
     host.read_barrier().await?;
     let Some(query) = query else { return query_table(host, encoded).await };
+
     let shared = host.shared();
     let evaluate = || shared.coordination.with(|state| state.query(&query));
     match &query {
@@ -144,9 +154,11 @@ pub(crate) async fn query(host: &HostedGroup, encoded: Bytes) -> Result<Bytes, N
 
 /// Evaluates a cheap query at once, and any other in its turn.
 async fn query_table(host: &HostedGroup, encoded: Bytes) -> Result<Bytes, NodeError> {
-    let (mut table, mut has_filter) = (LARGE_REQUESTS.to_owned(), true);
+    let mut table = LARGE_REQUESTS.to_owned();
+    let mut has_filter = true;
     if encoded.len() <= INLINE_BYTES {
-        let (shared, encoded) = (host.shared(), encoded.clone());
+        let shared = host.shared();
+        let encoded = encoded.clone();
         let probe = move || {
             let state = shared.coordination.read();
             let Query::Table(query) = decode(&encoded).map_err(malformed)? else { unreachable!("a table query") };
@@ -159,6 +171,7 @@ async fn query_table(host: &HostedGroup, encoded: Bytes) -> Result<Bytes, NodeEr
             return Ok(reply);
         }
     }
+
     let Coordination { filtered_reads, plain_reads, .. } = host.coordination()?;
     let turn = if has_filter { filtered_reads } else { plain_reads }.take(&table).await?;
     let shared = host.shared();
@@ -195,9 +208,11 @@ async fn with_coordinator<T>(
     host: &HostedGroup,
     work: impl FnOnce(&mut Coordinator, &Leases) -> T,
 ) -> Result<T, NodeError> {
-    let (coordinator, shared) = (&host.coordination()?.coordinator, host.shared());
+    let coordinator = &host.coordination()?.coordinator;
+    let shared = host.shared();
     let result = shared.coordination.with(|state| {
-        let (term, mut guard) = (host.group().term(), coordinator.lock());
+        let term = host.group().term();
+        let mut guard = coordinator.lock();
         if guard.0 < term {
             *guard = (term, Coordinator::default());
         }

@@ -39,6 +39,7 @@ fn due_shards(map: &ShardMap, state: &GroupState, queues: &Queues) -> ShardSet {
         if !map.stream(stream).is_some_and(|own| own.has_forgotten(id)) {
             return false;
         }
+
         let Some(shard) = state.shard(stream, id) else { return true };
         let folder = TierFolder { cluster: None, stream, shard: Some(id) };
         let has_objects = shard.tier.is_some() && map.tier_garbage().contains_key(&folder);
@@ -47,6 +48,7 @@ fn due_shards(map: &ShardMap, state: &GroupState, queues: &Queues) -> ShardSet {
         let has_pending = own_queues.any(|(_, queue)| queue.pending_below(id, Counter::END).next().is_some());
         !state.may_have_records(shard) && !has_objects && !has_pending
     };
+
     // A delivery that was in flight can re-create the cursor of a forgotten shard.
     let cursors = queues.iter().flat_map(|(key, queue)| queue.shards().map(move |shard| (key.stream, shard)));
     state.known_shards().chain(cursors).filter(is_due).take(SHARDS_MAX).collect()

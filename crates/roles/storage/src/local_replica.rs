@@ -250,6 +250,7 @@ where
         Err(NodeError::Unknown { reason }) => (false, None, reason),
         found => return found,
     };
+
     let offer = || async {
         let id = group.id();
         let replica = group.replica_id();
@@ -262,6 +263,7 @@ where
     } else {
         offer().await;
     }
+
     Err(match next {
         Some(next) => NodeError::CorruptRecords { next, reason },
         None => NodeError::Corrupt { reason },

@@ -97,6 +97,7 @@ async fn find_local(replica: &LocalReplica, shard: ShardKey, at: Timestamp) -> R
     let no_such_shard = || NodeError::NoSuchShard { group: replica.id() };
     replica.read_barrier().await?;
     before_read(replica.for_tier(), shard, Counter::ZERO).await?;
+
     let shared = replica.shared();
     let published = shared.published();
     let (no, search) = {
@@ -104,6 +105,7 @@ async fn find_local(replica: &LocalReplica, shard: ShardKey, at: Timestamp) -> R
         let shard = state.shard(shard.stream, shard.shard).ok_or_else(no_such_shard)?;
         (shard.no, state.time_search(shard.no, at).ok_or_else(no_such_shard)?)
     };
+
     let permit = scan_permits::next(&replica.options().scans, shard.stream).await.ok_or_else(busy)?;
     let store = Arc::clone(&shared.store);
     // Dropped with this future, which signals the detached search to stop.
@@ -114,6 +116,7 @@ async fn find_local(replica: &LocalReplica, shard: ShardKey, at: Timestamp) -> R
         let _permit = permit;
         run_search(&*store, &mut own, &waiting).map(|()| own.result())
     };
+
     let found = match replica.read_store(&shared, scan).await {
         Err(NodeError::Corrupt { .. }) => search_any_copy(replica, (shard, no), search, published).await?,
         found => found?,
@@ -133,6 +136,7 @@ async fn search_any_copy(
     let group = replica.id();
     let wait_max = Duration::ZERO;
     let attempt = Attempt::First;
+
     while let Some(step) = search.probe() {
         let mut from = step.start;
         let mut key = None;
@@ -166,6 +170,7 @@ async fn search_any_copy(
                 Err(error) => return Err(error),
             };
         }
+
         let key = key.map(|key| key.encode());
         let found = search.found(key.as_ref().map(|key| &key[..]));
         found.map_err(corrupt)?;

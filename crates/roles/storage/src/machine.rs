@@ -61,9 +61,10 @@ impl ShardMachine {
         let mut batch = Batch::new();
         let mut applied = self.applied.clone();
         let mut wakes_all = entries.iter().any(|entry| !matches!(entry.payload, Payload::Command(_)));
-        let mut pins = false;
+        let mut pins_command = false;
         let mut unshared_bytes = 0;
         let last = entries.last().map(|entry| entry.id);
+
         // Async threads read the shards' state, so its lock is not held during table work or an expansion.
         let mut state = None;
         for entry in entries {
@@ -88,10 +89,13 @@ impl ShardMachine {
                     #[cfg(feature = "planted-bugs")]
                     let index = planted::index_of(planted::Bug::AppliesByLocalCount, index);
                     let expanded_bytes = Command::expanded_bytes(&command);
-                    state = state.filter(|_| expanded_bytes.is_none());
+                    if expanded_bytes.is_some() {
+                        state = None;
+                    }
                     let decoded = Command::decode(index, &command).map_err(|error| MachineError(error.to_string()))?;
                     let outcome =
                         state.get_or_insert_with(|| shared.state.write()).apply_decoded(index, decoded, &mut effects);
+
                     if !effects.departed.is_empty() {
                         wakes_all = true;
                         queues::remove_shards(&shared, &std::mem::take(&mut effects.departed), &mut batch);
@@ -99,30 +103,31 @@ impl ShardMachine {
                     let buffer_bytes = expanded_bytes.unwrap_or(command.len());
                     let shares = write_mutations(std::mem::take(&mut effects.mutations), buffer_bytes, &mut batch);
                     if shares && expanded_bytes.is_none() {
-                        pins = true;
+                        pins_command = true;
                     } else {
                         unshared_bytes += command.len();
                     }
                     outcome
                 }
             });
+
             applied.last = Some(entry.id);
             if Digests::is_due(entry.id.index) || applied.last == last {
                 state = None;
                 shared.record_digest(entry.id.index);
             }
         }
+
         let latest = self.observe(&shared.state.read(), &effects);
         #[cfg(feature = "planted-bugs")]
         let latest = planted::position(&shared.state.read(), &applied).unwrap_or(latest);
-        if pins {
+        if pins_command {
             // A follower's commands are slices of one message, so a pinned command also pins its neighbours.
             batch.count_pinned(unshared_bytes);
         }
         let changes = Changes::of(&effects, wakes_all);
-        write_last_rows(&mut effects, &mut batch);
-        batch.put(Family::Meta, AppliedState::ROW_KEY, &applied.to_row());
-        shared.store.write(batch).map_err(|error| MachineError(error.to_string()))?;
+        write_to_store(&*shared.store, batch, &mut effects, &applied)?;
+
         // Advance only after the write: a flush reports this position, and the log is purged up to it.
         self.applied = applied;
         shared.publish(latest, changes);
@@ -151,6 +156,18 @@ impl ShardMachine {
         }
         Ok(())
     }
+}
+
+/// Writes `batch` atomically with its log position, so that a replay after a crash starts at the right entry.
+fn write_to_store(
+    store: &dyn Store,
+    mut batch: Batch,
+    effects: &mut Effects,
+    applied: &AppliedState,
+) -> Result<(), MachineError> {
+    write_last_rows(effects, &mut batch);
+    batch.put(Family::Meta, AppliedState::ROW_KEY, &applied.to_row());
+    store.write(batch).map_err(|error| MachineError(error.to_string()))
 }
 
 /// How much of the log `store` covers, including unflushed writes.

@@ -56,7 +56,11 @@ anabranch_telemetry::declare_metrics! {
 }
 
 pub(crate) fn put_results(reply: &PutReply, is_lookup: bool) {
-    let (mut stored, mut repeated, mut settled, mut throttled, mut misrouted) = (0, 0, 0, 0, 0);
+    let mut stored = 0;
+    let mut repeated = 0;
+    let mut settled = 0;
+    let mut throttled = 0;
+    let mut misrouted = 0;
     for result in reply.results.iter().flatten() {
         match result {
             RecordResult::Stored { .. } => stored += 1,
@@ -67,6 +71,7 @@ pub(crate) fn put_results(reply: &PutReply, is_lookup: bool) {
             RecordResult::Closed | RecordResult::Misrouted | RecordResult::TooOld => misrouted += 1,
         }
     }
+
     records_stored().increment(stored);
     if repeated > 0 {
         records_deduplicated().increment(repeated);

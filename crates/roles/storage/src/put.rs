@@ -190,6 +190,7 @@ fn results_from_recorded(request: &PutRequest, outcome: &RequestOutcome) -> Vec<
         RequestOutcome::Items(items) if items.len() == request.items.len() => items.as_slice(),
         RequestOutcome::Items(_) | RequestOutcome::TooOld | RequestOutcome::Overlap => &[],
     };
+
     let result = |outcome: Option<&ItemOutcome>, nth: u64| match outcome {
         Some(ItemOutcome::Accepted { first, records, arrival }) if nth < u64::from(*records) => {
             stored(*first, nth, *arrival)
@@ -198,6 +199,7 @@ fn results_from_recorded(request: &PutRequest, outcome: &RequestOutcome) -> Vec<
         Some(ItemOutcome::Closed) => RecordResult::Closed,
         Some(ItemOutcome::NotFound | ItemOutcome::OutOfRange) => RecordResult::Misrouted,
     };
+
     let results = |(index, item): (usize, &PutItem)| {
         (0..item.records.len() as u64).map(|nth| result(outcomes.get(index), nth)).collect()
     };

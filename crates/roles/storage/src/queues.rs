@@ -96,6 +96,7 @@ pub(crate) async fn serve(led: &Arc<LedQueues>, message: &[u8]) -> Result<Bytes,
         // Apply rejects those that pass this check too early, and their retry fails here.
         check_not_moved(replica, key, settlements.iter().map(|settlement| settlement.record.0))?;
     }
+
     let reply = match call {
         Call::Receive(_) | Call::Settle(_) | Call::Wait(..) => return dispatch(led, key, call).await,
         Call::Count => encode(&backlog::count(led, key).await?),
@@ -155,9 +156,11 @@ pub(crate) fn maintain(led: &Arc<LedQueues>) {
     let replica = led.replica();
     let is_leader = replica.is_leader();
     replica.options().queues.report(replica.id(), replica.shared().queues.read().pending_count());
+
     led.dispatchers.lock().retain(|_, sender| !sender.is_closed());
     led.backlogs.lock().retain(|key, _| is_leader && Definition::find(replica, *key).is_ok());
     led.turns.lock().retain(|key, _| Definition::find(replica, *key).is_ok());
+
     let Some(view) = replica.view().filter(|_| is_leader) else { return };
     let view = view.load();
     let shared = replica.shared();

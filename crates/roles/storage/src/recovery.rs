@@ -42,6 +42,7 @@ impl Hosting {
                 self.replicas.remove(row.id, running);
                 self.storage.halt(row.id).await;
             }
+
             let Some(&own) = row.replica_on(self.node).filter(|_| map.is_halted(row.id)) else { continue };
             if !self.storage.stopped.contains(own.id)
                 && let Err(error) = self.take_step(row, own, recovery, map).await
@@ -67,6 +68,7 @@ impl Hosting {
         if !is_best && recovery.survivors.get(&own.id) != Some(&None) {
             return Ok(());
         }
+
         let parts = self.files.open(row, own, map).await.map_err(HostingError::Files)?;
         let log = parts.log.clone();
         let store = Arc::clone(&parts.store);
@@ -80,6 +82,7 @@ impl Hosting {
             let end = last.map(|LogId { term, index }| LogEnd { term, index }).unwrap_or_default();
             Ok(Report::Stopped(SurvivorStopped { group, generation, replica: own.id, end }))
         };
+
         match step.await {
             Ok(Report::Resume(command)) => self.report(group, &command).await,
             Ok(Report::Stopped(command)) => self.report(group, &command).await,
@@ -127,6 +130,7 @@ impl Hosting {
             if own.node != self.node || is_open || is_flushed || map.split_of(group).is_some() {
                 continue;
             }
+
             match self.flush_fallback(row, own, recovery, map).await {
                 Ok(()) => tracing::info!(%group, "keeping this replica until the recovered group has a second member"),
                 Err(error) if error.corruption().is_some() => {

@@ -44,16 +44,22 @@ pub(crate) async fn run(storage: Arc<Storage>, options: ScrubOptions, env: Env) 
     // Export the count before the first pass ends, which can take days.
     metrics::scrub_passes().increment(0);
     env.sleep(START_DELAY).await;
-    let (fs, file) = (Arc::clone(&env.fs), options.position_file.clone());
+
+    let fs = Arc::clone(&env.fs);
+    let file = options.position_file.clone();
     let mut position = blocking(move || Position::load(&*fs, &file)).await.ok().flatten().unwrap_or_default();
     loop {
         let next = step(&storage, &options, position).await;
         let has_finished = next.is_none();
         position = next.unwrap_or_default();
-        let (fs, file, saved) = (Arc::clone(&env.fs), options.position_file.clone(), position.clone());
+
+        let fs = Arc::clone(&env.fs);
+        let file = options.position_file.clone();
+        let saved = position.clone();
         if let Ok(Err(error)) = blocking(move || saved.save(&*fs, &file)).await {
             tracing::debug!(%error, "cannot save the position of the scrub");
         }
+
         if has_finished {
             metrics::scrub_passes().increment(1);
             tracing::debug!("the scrub has read every replica");

@@ -15,6 +15,7 @@ const COUNT_TIME: Duration = Duration::from_secs(1);
 pub(crate) async fn set_retention(replica: &LocalReplica, new: NewRetention) -> Result<(), NodeError> {
     let NewRetention { stream, retention, change } = new;
     replica.check_leader()?;
+
     let hidden_before = {
         let shared = replica.shared();
         let state = shared.state.read();
@@ -23,6 +24,7 @@ pub(crate) async fn set_retention(replica: &LocalReplica, new: NewRetention) -> 
     let is_changed = |own: &Stream| own.uid == stream && own.retention_change < change.0;
     let horizon = |own: &Stream| if is_changed(own) { hidden_before } else { Timestamp::EPOCH };
     let undelivered = Undelivered::count(replica.for_queues(), horizon, COUNT_TIME).await;
+
     match replica.propose(SetRetention { stream, retention, change: change.0 }.encode()).await? {
         Outcome::RetentionSet { .. } | Outcome::Rejected(Rejection::NotFound) => {
             undelivered.report(replica.for_queues());

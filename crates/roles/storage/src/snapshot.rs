@@ -75,12 +75,14 @@ impl Pages for ShardPages {
     }
 
     fn import(&self, dir: &Path, summary: Bytes) -> Result<Box<dyn Import>, MachineError> {
-        let (summary, shared) = (Summary::decode(summary).map_err(failed)?, self.current.load());
+        let summary = Summary::decode(summary).map_err(failed)?;
+        let shared = self.current.load();
         let reuses = dir.read_dir().map_err(failed)?.next().is_none() && self.is_reusable(&shared);
         if reuses {
             std::fs::remove_dir(dir).map_err(failed)?;
             shared.store.fork(dir).map_err(failed)?;
         }
+
         let importer = self.resume(dir, &summary);
         if importer.is_err() {
             self.is_unreadable.fetch_or(reuses, Ordering::Relaxed);

@@ -71,6 +71,7 @@ async fn find_local_below(
     if shared.state.read().unindexed_buckets().next().is_some() {
         return Err(NodeError::unavailable(format!("group {} is still indexing its records", host.id())));
     }
+
     let below = below.min(shared.published());
     let shard = shard_of(host, key)?;
     let whole = shard.extents.iter().rfind(|extent| extent.last < below);
@@ -78,6 +79,7 @@ async fn find_local_below(
     let Some(&extent) = shard.extents.iter().find(|extent| extent.first < below && below <= extent.last) else {
         return Ok(whole);
     };
+
     let store = Arc::clone(&shared.store);
     let search = move || {
         let _permit = permit;
@@ -138,6 +140,7 @@ pub(crate) async fn catch_up(host: &HostedGroup) -> Result<(), NodeError> {
     let view = view.load();
     // The state then has every shard that the view has a cut for.
     host.read_barrier().await?;
+
     let shared = host.shared();
     let new_cut = |shard: &Shard| {
         let cut = *view.map.stream(shard.stream)?.stream.cuts.get(&shard.epoch.shard)?;
@@ -145,6 +148,7 @@ pub(crate) async fn catch_up(host: &HostedGroup) -> Result<(), NodeError> {
     };
     let shards: Vec<_> =
         shared.state.read().shards().filter_map(|shard| new_cut(shard).map(|cut| (shard.clone(), cut))).collect();
+
     let store = Arc::clone(&shared.store);
     let clock = Arc::clone(&host.env().clock);
     let measure = move || {
@@ -158,6 +162,7 @@ pub(crate) async fn catch_up(host: &HostedGroup) -> Result<(), NodeError> {
         Ok(cuts.collect())
     };
     let trim = Trim { number: view.map.erasure().last_trim, cuts: host.read_store(&shared, measure).await? };
+
     let undelivered = Undelivered::count_trimmed(host.for_queues(), new_cut, COUNT_TIME).await;
     host.propose(trim.encode()).await?;
     undelivered.report(host.for_queues());
@@ -176,6 +181,7 @@ fn lost_bytes(
     let bytes_from = |chunk: &StoredChunk, from| {
         chunk.clone().starting_at(from).ok().flatten().map_or(0, |rest| plain_chunk_bytes(&rest.into_value()) as u64)
     };
+
     let mut bytes = 0;
     let mut next = extent.first;
     let family = Family::Bucket(extent.bucket.0);
@@ -186,6 +192,7 @@ fn lost_bytes(
         next = chunk.last().next();
         if next >= kept_from || is_late() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     });
+
     let unread = Vec::from_iter((next < kept_from).then(|| key(next)..key(kept_from)));
     bytes + store.range_bytes(extent.bucket.0, &unread).into_iter().flatten().sum::<u64>()
 }

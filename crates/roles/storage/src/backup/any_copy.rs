@@ -34,6 +34,7 @@ async fn export_any_copy(
     let router = replica.router().ok_or_else(|| NodeError::unavailable("the replica is stopping"))?;
     let status = replica.group().status();
     let call = pack(&BackupCall::ExportReadable(key.stream, key.shard, from), &[]);
+
     for voter in &status.voters {
         let Some(node) = status.node_of(*voter).and_then(|node| router.node(node)) else { continue };
         let reply = call_within(replica.env(), REPLICA_TIMEOUT, node.backup(replica.id(), call.clone())).await;
@@ -49,6 +50,7 @@ async fn export_any_copy(
             return Ok((read, chunks));
         }
     }
+
     // An export also reports a gap after an error that may pass. A read tells corruption from that.
     let request = ReadRequest {
         group: replica.id(),

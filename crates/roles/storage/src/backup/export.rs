@@ -46,12 +46,14 @@ impl Export {
         let state = shared.state.read();
         let shard = state.shard(stream, shard)?;
         let plan = state.read_plan(shard.no, from)?;
+
         let end = |step: &ReadStep| {
             let extent = shard.extents.iter().find(|extent| extent.bucket == step.bucket).map(|extent| extent.last);
             extent.or(shard.newest.map(|newest| newest.last)).map_or(tip, Counter::next).min(tip)
         };
         let next_starts = plan.steps.iter().skip(1).map(|step| step.start).chain([tip]);
         let ends = plan.steps.iter().zip(next_starts).map(|(step, next)| end(step).min(next)).collect();
+
         Some(Export { store: Arc::clone(&shared.store), plan, ends, tip, kept_from: shard.kept_from() })
     }
 
@@ -64,6 +66,7 @@ impl Export {
         let shared = replica.shared();
         let no_such_shard = || NodeError::NoSuchShard { group: replica.id() };
         let export = Export::plan(&shared, stream, shard, from).ok_or_else(no_such_shard)?;
+
         let key = ShardKey { stream, shard };
         // A bucket that was released, split off or dropped before or during the scan only looks empty.
         let unless_gone = |page: Result<Bytes, NodeError>| {
@@ -76,6 +79,7 @@ impl Export {
         if export.plan.steps.is_empty() {
             return unless_gone(read(&export));
         }
+
         let busy = || NodeError::unavailable("the disk is busy with other reads");
         let permit = scan_permits::next(&replica.options().scans, stream).await.ok_or_else(busy)?;
         let read = move || {
@@ -107,7 +111,8 @@ impl Export {
             (Ok(()), _) => (page.rest, false),
             (Err(_), Some(last)) => (Some(last.next()), false),
             (Err((nth, _)), None) => {
-                let (step, end) = (&self.plan.steps[nth], self.ends[nth]);
+                let step = &self.plan.steps[nth];
+                let end = self.ends[nth];
                 if step.start < end { self.fill_past_corruption(&mut page, step, end) } else { (None, false) }
             }
         };
@@ -135,7 +140,8 @@ impl Export {
         step: &ReadStep,
         mut visit: impl FnMut(ChunkKey, &[u8]) -> Result<ControlFlow<()>, ChunkError>,
     ) -> Result<ControlFlow<()>, NodeError> {
-        let (family, mut visited) = (Family::Bucket(step.bucket.0), Ok(ControlFlow::Continue(())));
+        let family = Family::Bucket(step.bucket.0);
+        let mut visited = Ok(ControlFlow::Continue(()));
         let scanned = self.store.scan(family, &step.from, &step.to, Direction::Ascending, &mut |key, value| {
             visited = ChunkKey::decode(key).map_err(ChunkError::from).and_then(|key| visit(key, value));
             *visited.as_ref().unwrap_or(&ControlFlow::Break(()))
@@ -178,11 +184,13 @@ impl Export {
     /// Reads a step whose scan failed before its first chunk. Returns where the next page starts, and whether this one
     /// is an unreadable range.
     fn fill_past_corruption(&self, page: &mut Page, step: &ReadStep, end: Counter) -> (Option<Counter>, bool) {
-        let (bucket, mut added) = ((&self.plan, step.bucket.0), Ok(ControlFlow::Continue(())));
+        let bucket = (&self.plan, step.bucket.0);
+        let mut added = Ok(ControlFlow::Continue(()));
         let range = corrupt_range::scan_to_range(&*self.store, bucket, step.start..end, &mut |key, value| {
             added = ChunkKey::decode(key).map_err(ChunkError::from).and_then(|key| self.add(page, key, value));
             *added.as_ref().unwrap_or(&ControlFlow::Break(()))
         });
+
         match (range, page.last) {
             (Ok(None), _) if added.is_ok() => (page.rest.or(Some(end)), false),
             (_, Some(last)) => (Some(last.next()), false),

@@ -144,6 +144,7 @@ impl Batches {
             self.in_flight.begin(0);
             return (Vec::from_iter(self.expensive.take()), claims);
         }
+
         while let Some(waiting) = self.cheap.pop_front_if(|_| self.unapplied.has_space()) {
             self.cheap_bytes -= waiting.request.len();
             if !waiting.reply.is_closed()
@@ -155,6 +156,7 @@ impl Batches {
                 drop(waiting.reply.send(Ok(None)));
             }
         }
+
         if self.expensive.is_some() {
             self.phase = Phase::Draining;
         }

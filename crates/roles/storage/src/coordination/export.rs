@@ -23,7 +23,8 @@ pub(crate) async fn export(host: &HostedGroup, id: u128, offset: u64) -> Result<
     let held = &host.coordination()?.snapshot;
     let snapshot = if offset == 0 {
         host.read_barrier().await?;
-        let (shared, memory) = (host.shared(), host.options().memory.clone());
+        let shared = host.shared();
+        let memory = host.options().memory.clone();
         let no_memory = |bytes: usize| {
             NodeError::unavailable(format!(
                 "the tables' leader has no {} MiB of memory free to export them. Retry, or raise memory.budget_bytes",
@@ -39,6 +40,7 @@ pub(crate) async fn export(host: &HostedGroup, id: u128, offset: u64) -> Result<
         held.lock().take_if(|(held, ..)| *held == id).map(|(_, snapshot, _)| snapshot)
     };
     let Some(snapshot) = snapshot else { return Ok(pack(&None::<u64>, &[])) };
+
     let start = usize::try_from(offset).unwrap_or(usize::MAX).min(snapshot.len());
     let end = snapshot.len().min(start + PAGE_BYTES);
     if end < snapshot.len() {

@@ -18,7 +18,8 @@ pub(crate) struct CoordinationState {
 
 impl CoordinationState {
     pub fn load(store: &dyn Store) -> Result<Self, OpenError> {
-        let (mut state, mut loaded) = (State::default(), Ok(()));
+        let mut state = State::default();
+        let mut loaded = Ok(());
         store.scan(Family::Meta, ROWS_FROM, ROWS_TO, Direction::Ascending, &mut |key, value| {
             loaded = state.load_row(key, value);
             if loaded.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }

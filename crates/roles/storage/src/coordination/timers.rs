@@ -35,17 +35,20 @@ pub(super) async fn assign_leases(host: &HostedGroup, view: ViewWatch) {
 
 /// A new leader may plan before it has applied the whole log. The state machine rejects such a plan as stale.
 async fn plan(host: &HostedGroup, view: &ViewWatch) -> Result<(), NodeError> {
-    let (map, now) = (Arc::clone(&view.load().map), host.monotonic());
+    let map = Arc::clone(&view.load().map);
+    let now = host.monotonic();
     if map.is_restoring() {
         // Older commands import a group before its stream, and a plan would delete it.
         return Ok(());
     }
+
     let find = |stream| map.stream(stream).or_else(|| map.hidden_stream(stream));
     let changed_at = |stream| find(stream).map_or(map.version(), |found| found.stream.version);
     let shards = |stream| find(stream).map(|found| lineage(found));
     let plans =
         with_coordinator(host, |coordinator, leases| coordinator.plan(leases, map.version(), changed_at, shards, now))
             .await?;
+
     let proposals = plans.into_iter().map(|(key, command)| async move {
         submit(host, Command::Lease(key.clone(), command.clone())).await.map(|()| log(&key, &command))
     });
@@ -54,7 +57,8 @@ async fn plan(host: &HostedGroup, view: &ViewWatch) -> Result<(), NodeError> {
 
 fn log(key: &GroupKey, command: &LeaseCommand) {
     let LeaseCommand::Adjust { changes, .. } = command else { return };
-    let (stream_uid, group) = (key.stream.0, key.name.as_str());
+    let stream_uid = key.stream.0;
+    let group = key.name.as_str();
     for change in changes {
         match change {
             Change::Expire(worker) => tracing::info!(stream_uid, group, worker = worker.0, "worker's leases expired"),

@@ -19,19 +19,10 @@ pub(crate) async fn serve(
     match call {
         ExpiryCall::Elapsed { ticks, applied } => elapsed(&*replica?, ticks, applied).await,
         ExpiryCall::Horizon { stream, retention, ahead } => {
-            let replica = replica?;
-            replica.read_barrier().await?;
-            let shared = replica.shared();
-            let state = shared.state.read();
-            Ok(ExpiryReply::Horizon(state.time_for(retention, ahead, state.stream(stream)).minus(retention)))
+            horizon(&*replica?, stream, retention, ahead).await.map(ExpiryReply::Horizon)
         }
         ExpiryCall::AcceptClock { now, confirms_shutdowns } => {
-            if (now.minus(JUMP_TOLERATED)..=now.plus(JUMP_TOLERATED)).contains(&env.clock.wall()) {
-                env.wall.accept(&*env.clock);
-                if confirms_shutdowns {
-                    env.wall.confirm_shutdowns(&*env.clock);
-                }
-            }
+            accept_clock(env, now, confirms_shutdowns);
             Ok(ExpiryReply::Accepted)
         }
         ExpiryCall::Confirm { until, streams, is_dry_run } => {
@@ -39,6 +30,29 @@ pub(crate) async fn serve(
         }
         ExpiryCall::TimeLeft { stream, arrival } => {
             time_left(&*replica?, stream, arrival).await.map(ExpiryReply::TimeLeft)
+        }
+    }
+}
+
+/// The arrival before which records with this `retention` are expired, at the running time `ahead` after the last tick.
+async fn horizon(
+    replica: &LocalReplica,
+    stream: StreamUid,
+    retention: Duration,
+    ahead: Duration,
+) -> Result<Timestamp, NodeError> {
+    replica.read_barrier().await?;
+    let shared = replica.shared();
+    let state = shared.state.read();
+    Ok(state.time_for(retention, ahead, state.stream(stream)).minus(retention))
+}
+
+/// Accepts this node's wall clock only if it agrees with the caller's time `now`.
+fn accept_clock(env: &Env, now: Timestamp, confirms_shutdowns: bool) {
+    if (now.minus(JUMP_TOLERATED)..=now.plus(JUMP_TOLERATED)).contains(&env.clock.wall()) {
+        env.wall.accept(&*env.clock);
+        if confirms_shutdowns {
+            env.wall.confirm_shutdowns(&*env.clock);
         }
     }
 }

@@ -62,10 +62,12 @@ fn is_due(state: &GroupState, now: Timestamp) -> bool {
     if state.policy().is_none() || now <= last {
         return false;
     }
+
     let horizon = now.minus(state.kept_for());
     if state.has_expired_receipts(now) || state.buckets().any(|bucket| bucket.last_arrival < horizon) {
         return true;
     }
+
     // An idle stream can have all its records in the tier, and no bucket.
     let hides_tiered = |shard: &Shard| {
         let (Some(row), Some(stream)) = (&shard.tier, state.stream(shard.stream)) else { return false };
@@ -75,10 +77,12 @@ fn is_due(state: &GroupState, now: Timestamp) -> bool {
     if state.shards().any(hides_tiered) {
         return true;
     }
+
     let retentions: BTreeSet<_> = state.streams().map(|stream| stream.retention).collect();
     retentions.into_iter().any(|retention| {
-        let (shown, left) = (last.minus(retention), now.minus(retention));
-        let hides = |bucket: &Bucket| bucket.first_arrival < left && bucket.last_arrival >= shown;
+        let old_horizon = last.minus(retention);
+        let new_horizon = now.minus(retention);
+        let hides = |bucket: &Bucket| bucket.first_arrival < new_horizon && bucket.last_arrival >= old_horizon;
         state.buckets().any(hides)
     })
 }

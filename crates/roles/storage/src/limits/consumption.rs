@@ -45,8 +45,10 @@ pub(crate) fn recent_writes(
     let Some(plan) = shared.state.read().read_plan(shard, Counter::ZERO) else { return Ok(Vec::new()) };
     // Skip expired records.
     let since = now.minus(LOOKBACK).max(plan.visible_from);
+
     let mut by_moment: BTreeMap<Timestamp, Consumed> = BTreeMap::new();
-    let (mut bytes, mut records) = (0_u64, 0_u64);
+    let mut bytes = 0_u64;
+    let mut records = 0_u64;
     // Returns whether older chunks still matter.
     let mut count = |key: &[u8], value: &[u8]| -> Result<bool, ChunkError> {
         let arrival = ChunkKey::decode(key)?.arrival;
@@ -54,6 +56,7 @@ pub(crate) fn recent_writes(
         if arrival < since {
             return Ok(false);
         }
+
         let moment = arrival.min(now);
         let consumed = by_moment.entry(moment).or_default();
         consumed.ago = Duration::from_millis(now.millis_since(moment));
@@ -64,6 +67,7 @@ pub(crate) fn recent_writes(
         {
             visible = chunk.split_while(|_| true)?;
         }
+
         if let Some(chunk) = visible {
             consumed.write_bytes += chunk.counted_bytes();
             consumed.write_records += chunk.record_count() as u64;
@@ -73,6 +77,7 @@ pub(crate) fn recent_writes(
         let seconds = (bytes / limits.write_bytes_per_second).max(records / limits.write_records_per_second);
         Ok(seconds < COUNTED_SECONDS_MAX && !consumed.uses_up_writes(limits))
     };
+
     let mut keep_scanning = Ok(true);
     // Scan backwards: finding the first record of the window would take many seeks.
     for step in plan.steps.iter().rev() {

@@ -109,9 +109,11 @@ impl Loads {
             self.any.store(!term_state.streams.is_empty(), Ordering::Relaxed);
             return None;
         }
+
         let seed = shard.stream.0 << 32 ^ u64::from(shard.shard.0);
         // A shard without a meter has had no writes since the watch began, or was idle when its meter was dropped.
-        let (quiet_since, limits) = (watched.since, watched.limits);
+        let quiet_since = watched.since;
+        let limits = watched.limits;
         let new = || Arc::new(Mutex::new(LoadMeter::new(seed, limits, now).quiet_since(quiet_since)));
         Some(Arc::clone(watched.shards.entry(shard.shard).or_insert_with(new)))
     }
@@ -126,7 +128,8 @@ impl Loads {
     ) -> Vec<StreamLoad> {
         let snapshots = self.watch(term, streams, now);
         let reported = snapshots.into_iter().map(|WatchSnapshot { stream, watched_for, shards: meters }| {
-            let (mut shards, mut forgotten) = (Vec::with_capacity(meters.len()), Vec::new());
+            let mut shards = Vec::with_capacity(meters.len());
+            let mut forgotten = Vec::new();
             for (shard, meter) in meters {
                 let load = meter.lock().load(now);
                 if is_open(stream, shard) && !load.is_forgettable() {

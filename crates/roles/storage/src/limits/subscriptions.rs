@@ -111,11 +111,13 @@ impl Subscriptions {
         let key = (shard, read.consumer);
         let rate = limits.map(|limits| limits.consumer_read_bytes_per_second);
         let full = || rate.map(|rate| TokenBucket::new(rate, now));
+
         let Some(slot) = term_state.slots.get_mut(&key) else {
             term_state.slots.retain(|_, slot| now < slot.used + IDLE_EXPIRY);
             term_state.slots.insert(key, Slot::of(read, full(), now, wall));
             return Ok(());
         };
+
         slot.check(read, now)?;
         if slot.subscription != read.subscription {
             *slot = Slot::of(read, slot.bytes.take(), now, wall);

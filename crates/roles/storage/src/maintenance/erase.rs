@@ -89,14 +89,17 @@ pub(super) async fn run_if_due(host: &HostedGroup, shared: &Arc<SharedState>) ->
         let buckets = state.buckets_with_garbage().into_keys().filter_map(|id| Kept::of(&state, id));
         (state.last_trim(), state.applied(), buckets.collect())
     };
+
     // A snapshot holds back the flushed index, and keeps the space of each rewritten bucket.
     if !discard_unused_snapshots(host).await {
         return false;
     }
+
     let result = erase(host, shared, applied, buckets).await;
     if result.is_ok() {
         drop(host.erasure().open_files.write().await);
     }
+
     // A snapshot that was created meanwhile links to the old files.
     if result.is_ok() && discard_unused_snapshots(host).await {
         shared.erased_trim.store(trim, Ordering::Relaxed);
@@ -119,6 +122,7 @@ async fn erase(host: &HostedGroup, shared: &Arc<SharedState>, applied: u64, buck
     if !wait_flushed(host, applied).await {
         return Err("its state cannot be flushed; check the disk's free space".to_owned());
     }
+
     for kept in buckets {
         let bucket = kept.bucket;
         let store = Arc::clone(&shared.store);
@@ -128,6 +132,7 @@ async fn erase(host: &HostedGroup, shared: &Arc<SharedState>, applied: u64, buck
             other => other.to_string(),
         })?;
         let Some((step, kept_bytes)) = plan else { continue };
+
         match rewrite(host, shared, bucket, step, kept_bytes).await {
             Ok(_) | Err(StoreError::UnknownBucket { .. }) => {}
             Err(error @ StoreError::Corrupt { .. }) => {
@@ -167,6 +172,7 @@ impl Kept {
             let rest = chunk.starting_at(from).map_err(corrupt)?;
             changed.extend(rest.map(|rest| (key.encode().to_vec(), rest.into_value())));
         }
+
         if changed.is_empty() && !self.may_have_other_keys(store) {
             return Ok(None);
         }

@@ -27,6 +27,7 @@ pub(crate) async fn run(groups: Arc<RwLock<BTreeMap<GroupId, Arc<HostedGroup>>>>
         if !env.after(fills_within.clamp(CHECK_INTERVAL_MIN.min(check_interval), check_interval)).await {
             return;
         }
+
         let hosts: Vec<_> = groups.read().values().cloned().collect();
         let sizes = hosts.iter().map(|host| (unflushed_bytes(host), host));
         let total_bytes = sizes.clone().map(|(bytes, _)| bytes).sum();
@@ -35,6 +36,7 @@ pub(crate) async fn run(groups: Arc<RwLock<BTreeMap<GroupId, Arc<HostedGroup>>>>
         if left_bytes > 0 {
             continue;
         }
+
         if let Some((_, largest)) = sizes.max_by_key(|(bytes, _)| *bytes).filter(|(_, host)| flush_fits_on_disk(host)) {
             largest.group().request_flush().await;
         }

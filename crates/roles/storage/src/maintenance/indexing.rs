@@ -58,11 +58,14 @@ async fn index(replica: &LocalReplica, bucket: Bucket) -> Result<(), NodeError> 
     if !wait_flushed(replica, bucket.end.log_index()).await {
         return Err(NodeError::unavailable("the bucket is not flushed"));
     }
+
     let shared = replica.shared();
     // Dropped with this future, which signals the detached survey to stop.
     let caller = Arc::new(());
-    let (store, waiting) = (Arc::clone(&shared.store), Arc::downgrade(&caller));
+    let store = Arc::clone(&shared.store);
+    let waiting = Arc::downgrade(&caller);
     let command = replica.read_store(&shared, move || survey(&*store, bucket, &waiting)).await?;
+
     let outcome = replica.propose(command.encode()).await?;
     let left: Vec<_> = replica.shared().state.read().unindexed_buckets().map(|left| left.id).collect();
     if left.contains(&bucket.id) {
@@ -83,7 +86,9 @@ fn survey(store: &dyn Store, bucket: Bucket, caller: &Weak<()>) -> Result<IndexB
         StoreError::UnknownBucket { .. } => NodeError::unavailable("the bucket has expired"),
         other => store_failed(other),
     };
-    let (mut keys, mut next) = (Vec::new(), Some(ShardNo(u32::MAX)));
+
+    let mut keys = Vec::new();
+    let mut next = Some(ShardNo(u32::MAX));
     while let Some(shard) = next {
         if caller.strong_count() == 0 {
             return Err(NodeError::unavailable("the replica is stopping"));
@@ -94,6 +99,7 @@ fn survey(store: &dyn Store, bucket: Bucket, caller: &Weak<()>) -> Result<IndexB
         keys.push(key);
     }
     keys.reverse();
+
     let ranges: Vec<_> = keys.iter().map(|key| ChunkKey::range(key.shard)).collect();
     let sizes = store.range_bytes(bucket.id.0, &ranges).map_err(failed)?;
     // A range within one block has the size 0.

@@ -23,6 +23,7 @@ pub(crate) async fn run(groups: Arc<RwLock<BTreeMap<GroupId, Arc<HostedGroup>>>>
         let is_off = (1..IDEMPOTENCE_LEVEL).contains(&level);
         window_max = if is_off { Duration::ZERO } else { window_max.saturating_add(CHECK_INTERVAL) };
         env.tick(CHECK_INTERVAL).await;
+
         let hosts = groups.read().clone();
         let size = |(id, host): (&GroupId, &Arc<HostedGroup>)| {
             Some((*id, export(host, window_max).or(sizes.get(id).copied())?))

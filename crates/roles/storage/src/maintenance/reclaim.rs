@@ -47,7 +47,8 @@ pub(crate) async fn run(host: Arc<HostedGroup>) {
 }
 
 async fn reclaim_all(host: &HostedGroup) {
-    let (mut usages, mut measured) = (BTreeMap::new(), Weak::<SharedState>::new());
+    let mut usages = BTreeMap::new();
+    let mut measured = Weak::<SharedState>::new();
     let mut pause = host.options().tick_every;
     let mut repairs = Repairs::default();
     loop {
@@ -56,6 +57,7 @@ async fn reclaim_all(host: &HostedGroup) {
             () = host.env().sleep(pause) => {}
             () = host.erasure().due.notified() => {}
         }
+
         let shared = host.shared();
         // A store allows one rewrite at a time, so repairs and erasures share this task.
         let is_repaired = repairs.run_if_due(host, &shared).await;
@@ -64,6 +66,7 @@ async fn reclaim_all(host: &HostedGroup) {
             usages.clear();
             measured = Arc::downgrade(&shared);
         }
+
         pause = match reclaim_one(host, &shared, &mut usages).await {
             Ok(false) => host.options().tick_every,
             Ok(true) | Err(StoreError::UnknownBucket { .. }) => STEP_MIN,
@@ -91,15 +94,18 @@ async fn reclaim_one(
     let garbage_bytes: u64 = usages.values().map(|usage| usage.garbage_bytes).sum();
     metrics::bucket_usage(host.id(), shared.state.read().buckets().count(), garbage_bytes);
     publish(shared, usages);
+
     let due = usages.iter_mut().filter(|(_, usage)| usage.garbage_bytes > 0);
     let due = due.min_by_key(|(bucket, usage)| (check_space(host, **bucket, usage.kept_bytes).is_err(), **bucket));
     let Some((bucket, usage)) = due else { return Ok(false) };
     let step = Rewrite::new(bucket.0, usage.keep.clone(), STEP_BYTES);
     let rewritten = rewrite(host, shared, *bucket, step, usage.kept_bytes).await;
     if rewritten == Ok(true) {
-        let (freed_bytes, left_bytes) = (usage.garbage_bytes, garbage_bytes - usage.garbage_bytes);
+        let freed_bytes = usage.garbage_bytes;
+        let left_bytes = garbage_bytes - usage.garbage_bytes;
         tracing::info!(group = %host.id(), bucket = bucket.0, freed_bytes, left_bytes, "rewrote a bucket");
     }
+
     // A corrupt bucket must not block the others.
     if matches!(rewritten, Ok(true) | Err(StoreError::Corrupt { .. })) {
         usage.garbage_bytes = 0;
@@ -133,6 +139,7 @@ async fn measure_changed(
     if changed.is_empty() || !wait_flushed(host, applied).await {
         return Ok(());
     }
+
     for (bucket, live_bytes, keep) in changed {
         let store = Arc::clone(&shared.store);
         usages.insert(bucket, blocking(move || measure(&*store, bucket, live_bytes, keep)).await?);
@@ -160,7 +167,8 @@ pub(super) async fn rewrite(
     let _permit = host.options().rewrites.acquire().await.expect("the semaphore is never closed");
     while Arc::ptr_eq(shared, &host.shared()) {
         check_space(host, bucket, kept_bytes.saturating_sub(step.written_bytes()))?;
-        let (store, next) = (Arc::clone(&shared.store), host.monotonic() + STEP_MIN);
+        let store = Arc::clone(&shared.store);
+        let next = host.monotonic() + STEP_MIN;
         let Some(rest) = blocking(move || store.rewrite(step)).await? else { return Ok(true) };
         step = rest;
         host.env().sleep(next.saturating_sub(host.monotonic())).await;

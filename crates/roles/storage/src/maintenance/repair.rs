@@ -126,6 +126,7 @@ async fn repair_bucket(
     if is_intact(shared, Family::Bucket(bucket.0)).await? {
         return Ok(());
     }
+
     let step = |rewrite: Rewrite| async move {
         if !Arc::ptr_eq(shared, &host.shared()) {
             return Err(RepairError::Replaced);
@@ -134,12 +135,14 @@ async fn repair_bucket(
         let store = Arc::clone(&shared.store);
         Ok(blocking(move || store.rewrite(rewrite)).await?)
     };
+
     // The store keeps the puts after this step, so the extents must be read after it.
     let mut rewrite = step(Rewrite::replacement(bucket.0)).await?.expect("the first step is not the last");
     let copies = ExtentCopy::all_of(&shared.state.read(), bucket)?;
     check_space(host, bucket, copies.iter().map(ExtentCopy::bytes).sum())?;
     // The state is ahead of the store during a write.
     flush(host, shared).await?;
+
     let mut entries = Vec::new();
     let mut bytes = 0;
     for mut copy in copies {
@@ -153,6 +156,7 @@ async fn repair_bucket(
             }
         }
     }
+
     rewrite = step(rewrite.supply(entries)).await?.expect("entries were supplied");
     step(rewrite).await?;
     if is_intact(shared, Family::Bucket(bucket.0)).await? { Ok(()) } else { Err(RepairError::CorruptCopy(bucket.0)) }

@@ -170,16 +170,7 @@ fn admit_item(
 ) -> Option<ShardNo> {
     let rejection = match shard {
         Ok((no, range)) if item.records.infos().iter().all(|record| range.contains(record.hash_key)) => {
-            let sizes = undecided(item.records.infos(), results).map(|record| record.counted_bytes);
-            if attempt == Attempt::Retry {
-                let (records, bytes) = sizes.fold((0, 0), |(records, sum), bytes| (records + 1, sum + bytes));
-                host.budgets().charge_writes(no, bytes, records, now);
-                return Some(no);
-            }
-            if let Some((admitted, Exceeded { bucket, retry_after })) = host.budgets().admit_writes(no, sizes, now) {
-                let throttled = results.iter_mut().filter(|result| result.is_none()).skip(admitted);
-                throttled.for_each(|result| *result = Some(RecordResult::Throttled { bucket, retry_after }));
-            }
+            charge_or_throttle(host, no, item, results, attempt, now);
             return Some(no);
         }
         Ok(_) => RecordResult::Misrouted,
@@ -187,6 +178,29 @@ fn admit_item(
     };
     results.iter_mut().for_each(|result| *result = result.or(Some(rejection)));
     None
+}
+
+/// Charges the undecided records to the shard's budget. A first attempt is throttled from the first record that does
+/// not fit.
+fn charge_or_throttle(
+    host: &HostedGroup,
+    no: ShardNo,
+    item: &PutItem,
+    results: &mut [Option<RecordResult>],
+    attempt: Attempt,
+    now: Monotonic,
+) {
+    let sizes = undecided(item.records.infos(), results).map(|record| record.counted_bytes);
+    if attempt == Attempt::Retry {
+        let (records, bytes) = sizes.fold((0, 0), |(records, sum), bytes| (records + 1, sum + bytes));
+        host.budgets().charge_writes(no, bytes, records, now);
+        return;
+    }
+
+    if let Some((admitted, Exceeded { bucket, retry_after })) = host.budgets().admit_writes(no, sizes, now) {
+        let throttled = results.iter_mut().filter(|result| result.is_none()).skip(admitted);
+        throttled.for_each(|result| *result = Some(RecordResult::Throttled { bucket, retry_after }));
+    }
 }
 
 /// The records of `item` that have no result, unless that is all of them.

@@ -111,6 +111,7 @@ fn recall(state: &GroupState, request: &PutRequest) -> Known {
         }
         Recalled::Settled => RecordResult::Settled,
     };
+
     let may_recall = state.may_recall(request.items.iter().flat_map(|item| &item.ids));
     let of_item = |item: &PutItem| {
         let Some(no) = state.number_of(item.shard.stream, item.shard.shard) else { return vec![None; item.ids.len()] };

@@ -22,6 +22,7 @@ pub(crate) struct PlaintextFence {
 pub(crate) async fn check(host: &HostedGroup, request: &PutRequest) -> Result<(), NodeError> {
     let Some(view) = host.view() else { return Ok(()) };
     catch_up(host).await?;
+
     let shared = host.shared();
     let state = shared.state.read();
     let view = view.load();

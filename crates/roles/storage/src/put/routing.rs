@@ -6,6 +6,7 @@
 
 use crate::hosted_group::HostedGroup;
 use crate::set_retention::set_retention;
+use anabranch_catalog::StreamMap;
 use anabranch_cluster::{ClusterView, NewRetention, NodeError, PutRequest, RoutedBy};
 use anabranch_types::{MapVersion, StreamUid};
 use std::collections::BTreeMap;
@@ -45,18 +46,26 @@ pub(super) async fn fence(host: &HostedGroup, lookup: &PutRequest) -> Result<(),
     if host.puts().routing.read().await.get(&uid) >= Some(&routed.version) {
         return Ok(());
     }
+
     let view = view.wait_within(VIEW_TIMEOUT, |view: &ClusterView| view.map.version() >= routed.version).await;
     let Some(map) = view.and_then(|view| view.map.stream(uid).cloned()) else {
         return Err(NodeError::unavailable("the leader lacks the stream's latest settings"));
     };
+
     let mut fences = host.puts().routing.write().await;
     if fences.get(&uid) < Some(&routed.version) {
-        // The period is that of the latest real change up to this version, so superseding that change loses nothing.
-        let retention = map.stream.target_retention();
-        let change = map.stream.version;
-        set_retention(host, NewRetention { stream: uid, retention, change }).await?;
+        log_fence(host, &map).await?;
         fences.retain(|uid, _| host.shared().state.read().stream(*uid).is_some());
-        fences.insert(uid, change);
+        fences.insert(uid, map.stream.version);
     }
     Ok(())
+}
+
+/// Writes the stream's version to the group's log, so that [`check`] rejects older routing on every later leader.
+///
+/// The entry is a retention change, whose number is the version that [`check`] reads. It repeats the retention that the
+/// stream has at this version, so it can safely supersede an earlier change.
+async fn log_fence(host: &HostedGroup, map: &StreamMap) -> Result<(), NodeError> {
+    let retention = map.stream.target_retention();
+    set_retention(host, NewRetention { stream: map.stream.uid, retention, change: map.stream.version }).await
 }

@@ -37,6 +37,7 @@ pub(super) async fn count(led: &LedQueues, key: QueueKey) -> Result<Counts, Node
     let until = replica.monotonic() + SCAN_TIME;
     let backlog = Arc::clone(led.backlogs.lock().entry(key).or_default());
     let mut backlog = backlog.lock().await;
+
     let (mut counts, cursors) = with_queue(replica, key, |queue| (queue.counts(), definition.cursors(replica, queue)));
     let cursors: BTreeMap<_, _> =
         cursors.into_iter().map(|(shard, at)| (shard, at.max(kept_from(replica, key.stream, shard)))).collect();
@@ -45,6 +46,7 @@ pub(super) async fn count(led: &LedQueues, key: QueueKey) -> Result<Counts, Node
     backlog.0.retain(|(shard, start), span| {
         cursors.get(shard).is_some_and(|cursor| start >= cursor) && span.first_arrival.is_none_or(|at| at >= horizon)
     });
+
     let tip = replica.shared().published();
     for (shard, mut at) in cursors {
         let mut has_first = false;
@@ -61,6 +63,7 @@ pub(super) async fn count(led: &LedQueues, key: QueueKey) -> Result<Counts, Node
             at = lookup.last_released().counter.next();
             backlog.0.retain(|(of, start), _| *of != shard || *start >= at);
         }
+
         while at < tip {
             // The first record of every shard is needed for the oldest arrival.
             let may_scan = !has_first || (counts.visible < COUNTED_MAX && replica.monotonic() < until);
@@ -74,14 +77,22 @@ pub(super) async fn count(led: &LedQueues, key: QueueKey) -> Result<Counts, Node
             };
             counts.visible += span.records;
             counts.oldest_arrival = counts.oldest_arrival.into_iter().chain(span.first_arrival).min();
-            (at, has_first) = (span.end, true);
+            at = span.end;
+            has_first = true;
         }
     }
+
+    record_retention_used(led, key, &definition, &counts);
+    Ok(counts)
+}
+
+/// Records the age of the queue's oldest record, as a percentage of the stream's retention.
+fn record_retention_used(led: &LedQueues, key: QueueKey, definition: &Definition, counts: &Counts) {
+    let replica = led.replica();
     let oldest = with_queue(replica, key, Queue::oldest_arrival).into_iter().chain(counts.oldest_arrival).min();
     let age = Duration::from_millis(oldest.map_or(0, |at| replica.env().now().millis_since(at)));
     let percent = 100.0 * age.div_duration_f64(definition.stream.stream.retention);
     record_metric(replica, &definition.attachment, KinesisMetric::QueueRetentionUsed, percent);
-    Ok(counts)
 }
 
 fn has_records(replica: QueueReplica<'_>, stream: StreamUid, (shard, from): RecordKey) -> bool {
@@ -104,9 +115,11 @@ impl Backlog {
             }
             Err(error) => return Err(error),
         };
+
         let records = &records[..records.partition_point(|record| record.counter < known)];
         let first_arrival = records.first().map(|record| record.arrival);
         let span = Span { end: next.min(known), records: records.len() as u64, first_arrival };
+
         let queues = led.backlogs.lock().len() as u64;
         let span_records = SPAN_RECORDS * queues.div_ceil(QUEUES_WITH_SMALL_SPANS);
         match self.0.range_mut((shard, Counter::ZERO)..start).next_back() {

@@ -93,10 +93,12 @@ impl<'h> Dispatcher<'h> {
             self.serve(std::mem::take(&mut calls)).await?;
             let signals = self.end_waits().await;
             self.reader.trim();
+
             let now = replica.monotonic();
             if now > called_at + IDLE && self.waits.is_empty() && inbox.is_empty() && !self.queue(Queue::has_pending) {
                 return Ok(());
             }
+
             let mut puts = FuturesUnordered::new();
             for signal in &signals {
                 puts.push(signal.wait());
@@ -105,6 +107,7 @@ impl<'h> Dispatcher<'h> {
             let ends = self.waits.iter().map(|wait| wait.1).chain(self.reader.unreadable.paused_until);
             let ends = ends.chain(self.reader.resumes_at());
             let pause = ends.min().map_or(pause, |end| pause.min(end.saturating_sub(now)));
+
             tokio::select! {
                 biased;
                 _ = inbox.recv_many(&mut calls, CALLS_MAX) => called_at = replica.monotonic(),
@@ -164,6 +167,7 @@ impl<'h> Dispatcher<'h> {
     async fn serve(&mut self, calls: Vec<(Call, Reply)>) -> Result<(), NodeError> {
         let now = self.replica.monotonic();
         with_queue(self.replica, self.key, |queue| self.reader.unreadable.update(queue, now));
+
         let mut round = Round::new(self.new_max(), hidden_pending(self.replica, self.key));
         for (call, reply) in calls {
             match call {
@@ -179,6 +183,7 @@ impl<'h> Dispatcher<'h> {
                 _ => {}
             }
         }
+
         if round.is_empty() && self.until_due() != Some(Duration::ZERO) {
             return Ok(());
         }
@@ -235,6 +240,7 @@ impl<'h> Dispatcher<'h> {
             if !self.waits.iter().any(|wait| wait.0 == kind) {
                 continue;
             }
+
             let mut visible = self.queue(|queue| self.reader.pending(queue, kind).take(ENTRY_RECORDS_MAX).count());
             let new_max = self.new_max();
             if new_max == 0 && !std::mem::replace(&mut self.has_logged_limit, true) {
@@ -246,6 +252,7 @@ impl<'h> Dispatcher<'h> {
                 };
                 tracing::warn!(queue, %group, "{cause}; new records wait for acknowledgements");
             }
+
             if kind == Kind::Ordinary && new_max > 0 {
                 signals = self.reader.signals();
                 visible += self.reader.estimate().await.min(new_max);

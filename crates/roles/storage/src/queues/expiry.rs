@@ -124,11 +124,13 @@ impl Undelivered {
                 }
                 reply => reply?,
             };
+
             let records = reply.records.to_vec();
             let RecordMark { counter, arrival } = of.horizon;
             let expiring = &records[..records.partition_point(|one| one.arrival < arrival && one.counter < counter)];
             let is_last = expiring.len() < records.len() || reply.millis_behind_latest == 0;
             let is_cut = !is_last && replica.monotonic() >= hurry_at;
+
             for (queue, cursor) in &of.queues {
                 let passed = expiring.partition_point(|one| one.counter < *cursor || one.arrival < not_before(queue));
                 let (_, expired) = self.0.entry(queue.id).or_insert_with(|| (Arc::clone(queue), Expired::default()));
@@ -157,6 +159,7 @@ fn endangered(
     let view = view.load();
     let shared = replica.shared();
     let state = shared.state.read();
+
     let shards = state.shards().filter_map(|shard| {
         let stream = shard.stream;
         let horizon = horizon(&state, shard).filter(|at| at.arrival > state.visible_from(shard))?;
@@ -167,6 +170,7 @@ fn endangered(
     });
     let mut shards: Vec<_> = shards.collect();
     drop(state);
+
     for Endangered { stream, shard, horizon, queues } in &mut shards {
         queues.retain_mut(|(queue, cursor)| {
             let key = QueueKey { stream: *stream, id: queue.id.0 };

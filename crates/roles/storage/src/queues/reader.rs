@@ -135,7 +135,8 @@ impl<'h> Reader<'h> {
     }
 
     pub fn seek(&mut self, cursors: Vec<RecordKey>) {
-        (self.positions, self.ahead) = (cursors.into_iter().collect(), VecDeque::new());
+        self.positions = cursors.into_iter().collect();
+        self.ahead = VecDeque::new();
         self.paused.retain(|shard, _| self.positions.contains_key(shard));
     }
 
@@ -224,15 +225,18 @@ impl<'h> Reader<'h> {
         if !self.ahead.is_empty() {
             return true;
         }
+
         let unread = self.unread();
         let Some(&shard) = unread.iter().find(|shard| **shard > self.turn).or(unread.first()) else { return false };
         let from = self.positions[&shard];
+
         // Sizes this scan by the present memory, and keeps the end of an idle period from discarding it.
         self.trim();
         let records_max = self.read_ahead.scan_records(wanted).min(SCAN_RECORDS_MAX);
         if let Some(reply) = self.read((shard, from), self.not_before, records_max).await {
             self.positions.insert(shard, reply.next);
-            (self.shard, self.is_behind) = (shard, reply.millis_behind_latest > 0);
+            self.shard = shard;
+            self.is_behind = reply.millis_behind_latest > 0;
             self.ahead.extend(reply.records.to_vec());
         }
         true
@@ -250,6 +254,7 @@ impl<'h> Reader<'h> {
     pub async fn read(&mut self, start: RecordKey, since: Timestamp, records_max: usize) -> Option<ReadReply> {
         let (shard, from) = start;
         let queue = AttachmentId(self.key.id);
+
         match scan_since(self.replica, self.key.stream, start, since, records_max).await {
             Ok(reply) => Some(reply),
             // A queue has no position that an operator could move, so waiting would lose the later records too.

@@ -99,6 +99,7 @@ impl Round {
             reader.pending(queue, response.request.kind).filter(is_free).take(response.wanted()).collect()
         });
         let mut wanted = BTreeSet::from_iter(oldest_first.iter().copied());
+
         for _ in 0..SCANS_MAX {
             let Some(&(shard, from)) = oldest_first.iter().find(|key| wanted.contains(*key)) else { return };
             let Some(reply) = reader.read((shard, from), Timestamp::EPOCH, wanted.len()).await else { return };
@@ -113,6 +114,7 @@ impl Round {
                     self.claim(response, shard, record);
                 }
             }
+
             for missing in wanted.extract_if((shard, from)..(shard, reply.next), |_| true) {
                 self.taken.insert(missing);
                 self.batch.forgotten.push(missing);
@@ -136,6 +138,7 @@ impl Round {
         for (count, reply) in self.settles {
             drop(reply.send(Ok(encode(&Vec::from_iter(settled.by_ref().take(count))).into())));
         }
+
         for (Response { request, records, bytes }, reply) in self.receives {
             let list = records.into_iter().filter_map(|(shard, record)| {
                 deliveries.next().flatten().map(|delivery| Delivered { shard, record, delivery })
@@ -145,10 +148,12 @@ impl Round {
                 undone.extend(list.iter().map(|one| one.undo(request.kind)));
                 continue;
             }
+
             for one in &list {
                 replica.count_read(ShardKey { stream, shard: one.shard }, one.record.counted_bytes());
             }
             metrics::read_served(list.len(), bytes);
+
             let message = Delivered::encode_list(&list);
             let mut charge = replica.options().memory.of(Holder::Stream(stream)).open();
             // The copy replaces records that were charged, and a rejection would now waste their delivery.

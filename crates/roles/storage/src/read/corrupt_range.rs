@@ -30,6 +30,7 @@ pub(crate) fn scan_to_range(
     let mut passed = counters.start;
     let mut corrupt_until = None;
     let mut has_expired = false;
+
     let scanned = store.scan_intact(bucket, &series, &ChunkKey::seek(plan.shard, passed), &mut |found| {
         let Found::Entry { key, value } = found else {
             corrupt_until = Some(counters.end);
@@ -39,6 +40,7 @@ pub(crate) fn scan_to_range(
             corrupt_until = Some(ChunkKey::decode(key).map_or(counters.end, |key| key.last.next()));
             return ControlFlow::Continue(());
         };
+
         corrupt_until = corrupt_until.map(|until| until.min(first)).filter(|until| *until > passed);
         if corrupt_until.is_some() {
             has_expired = chunk.arrival < plan.visible_from;
@@ -47,6 +49,7 @@ pub(crate) fn scan_to_range(
         passed = chunk.last.next();
         visit(key, value)
     });
+
     match scanned {
         Ok(()) => Ok(corrupt_until.filter(|until| *until > passed).map(|next| RangeEnd { next, has_expired })),
         Err(StoreError::UnknownBucket { .. }) => Ok(None),

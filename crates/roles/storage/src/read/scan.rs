@@ -144,6 +144,7 @@ fn into_reply(
 ) -> Result<ReadReply, NodeError> {
     let records = found.records.finish();
     let next = records.last().map_or(found.passed, |record| record.counter.next()).max(request.from);
+
     match found.stopped {
         Some(Stopped::NoMemory(spent)) if records.is_empty() => Err(spent.into()),
         Some(Stopped::Full | Stopped::Late | Stopped::NoMemory(_) | Stopped::Corrupt(_)) => {
@@ -209,6 +210,7 @@ impl Scan {
                 corrupt_range::scan_to_range(store, (&self.plan, step.bucket.0), counters, &mut |key, value| {
                     self.collect_chunk(key, value, found)
                 });
+
             match range {
                 Ok(None) => return Ok(()),
                 Ok(Some(end)) if end.has_expired => found.passed = end.next,

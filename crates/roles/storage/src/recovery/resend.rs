@@ -23,6 +23,7 @@ pub(super) async fn resend(host: &HostedGroup, map: &ShardMap, generation: u8) -
         let entry = Entry::encode(EntryVersion::BoundedMemory, host.env().now(), &[request]);
         return host.group().propose_freeing(entry).await.map(drop).map_err(|error| host.propose_failed(error));
     }
+
     #[cfg(feature = "planted-bugs")]
     let generation = match anabranch_runtime::planted::Bug::ReusesSequenceNumbers {
         bug if anabranch_runtime::planted::is_planted(bug) => 0,
@@ -31,10 +32,12 @@ pub(super) async fn resend(host: &HostedGroup, map: &ShardMap, generation: u8) -
     settle_splits(host, map).await?;
     // No stream has this uid, so the command only raises the generation.
     propose_each(host, &[PrepareImport { stream: StreamUid(0), generation }.encode()]).await?;
+
     let by_stream = commands(host, &host.shared().state.read(), map);
     for streams in by_stream.chunks(STREAMS_AT_ONCE) {
         try_join_all(streams.iter().map(|commands| propose_each(host, commands))).await?;
     }
+
     crate::tier::extension::mark_stale(host.for_tier(), map, generation).await?;
     crate::trim::catch_up(host).await
 }
@@ -46,6 +49,7 @@ async fn settle_splits(host: &HostedGroup, map: &ShardMap) -> Result<(), NodeErr
         split::log(host, &Split::Cancel { child }).await?;
         tracing::info!(group = %host.id(), %child, "the recovery settled a split");
     }
+
     let mut shards: ShardSet = host.shared().state.read().shards().map(|own| (own.stream, own.epoch.shard)).collect();
     shards.retain(|(stream, id)| {
         map.stream(*stream).and_then(|stream| stream.shard(*id)).is_some_and(|shard| shard.group != host.id())
@@ -81,6 +85,7 @@ fn stream_commands(host: &HostedGroup, state: &GroupState, map: &StreamMap) -> V
     if shards.is_empty() {
         return Vec::new();
     }
+
     let retention = map.stream.target_retention();
     // The stream's version also restores the fences against plaintext and stale routing.
     let retention_change = map.stream.version;
@@ -93,6 +98,7 @@ fn stream_commands(host: &HostedGroup, state: &GroupState, map: &StreamMap) -> V
         codec::create_shards(&NewShards { stream, account, name, retention, shards: missing, retention_change })
             .encode()
     };
+
     // The controller may commit a round with the endings that the lost replicas have returned.
     let sealing = map.round().filter(|round| round.stage == RoundStage::Sealing);
     let parents = sealing.map(|round| round.parents()).unwrap_or_default();

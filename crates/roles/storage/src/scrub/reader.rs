@@ -38,6 +38,7 @@ pub(super) async fn read_on(
     let store = Arc::clone(&shared.store);
     let (pieces, mut received) = mpsc::channel(1);
     let read = host.read_store(&shared, move || read_pieces(&*store, place, &pieces));
+
     let pause = move |bytes: u64| bytes_per_second.map_or(Duration::ZERO, |rate| time_for(bytes, rate));
     let pace = async move {
         let until = host.monotonic() + OPEN_MAX;
@@ -50,6 +51,7 @@ pub(super) async fn read_on(
             }
         }
     };
+
     match host.env().tasks.until_stopped(futures::future::join(read, pace)).await {
         Some((Err(NodeError::Unavailable(reason)), ())) => {
             tracing::warn!(group = %host.id(), reason = reason.to_string(), "cannot verify the files of a replica; will retry");
@@ -66,6 +68,7 @@ fn read_pieces(store: &dyn Store, place: Place, pieces: &mpsc::Sender<u64>) -> R
         metrics::scrubbed_bytes().increment(bytes);
         pieces.blocking_send(bytes).is_ok()
     };
+
     let mut bytes = 0;
     let scrubbed = store.scrub(place.family(), &place.key, &mut |key, value| {
         bytes += (key.len() + value.len()) as u64;
@@ -77,6 +80,7 @@ fn read_pieces(store: &dyn Store, place: Place, pieces: &mpsc::Sender<u64>) -> R
     if bytes > 0 {
         is_accepted(bytes);
     }
+
     match scrubbed {
         Ok(Some(key)) => Ok(Some(Place { key, ..place })),
         Ok(None) | Err(StoreError::UnknownBucket { .. }) => Ok(place.next_bucket(&store.buckets())),

@@ -33,7 +33,9 @@ impl Verifications {
         if host.report().condition.is_corrupt() {
             return;
         }
-        let (replica, now) = (host.group().replica_id(), host.monotonic());
+
+        let replica = host.group().replica_id();
+        let now = host.monotonic();
         let mut expiries = self.expiries.lock();
         expiries.retain(|_, expiry| expiry.is_none_or(|expiry| now < expiry));
         if expiries.contains_key(&replica) {
@@ -41,7 +43,9 @@ impl Verifications {
         }
         expiries.insert(replica, None);
         drop(expiries);
-        let (this, verified) = (Arc::clone(self), Arc::clone(host));
+
+        let this = Arc::clone(self);
+        let verified = Arc::clone(host);
         host.env().tasks.spawn("verify", OnFailure::ShutDown, async move { this.run(&verified).await });
     }
 

@@ -26,6 +26,7 @@ pub(super) fn create(shared: Arc<SharedState>, home: &dyn StoreProvider, dir: &P
     if let Some(corruption) = shared.faults().corruption.get() {
         return Err(MachineError(corruption.clone()));
     }
+
     let open = || -> Result<_, SnapshotError> {
         shared.store.fork(dir)?;
         Ok(load(home.open_copy(dir)?)?)
@@ -34,10 +35,12 @@ pub(super) fn create(shared: Arc<SharedState>, home: &dyn StoreProvider, dir: &P
         SnapshotError::Store(error) => hand_over(&shared, error),
         other => hand_over(&shared, StoreError::Engine { operation: "checkpoint", reason: other.to_string() }),
     })?;
+
     let mut summary = summarise(&copy);
     summary.table_bytes = summary.table_bytes.min(shared.live_disk_bytes());
     let live = live_ranges(&copy.state.read());
     let cuts: Cuts = copy.state.read().shards().filter_map(|shard| Some((shard.no, shard.cut?.counter))).collect();
+
     let copy = copy.store;
     let read_page = Box::new(move |request: Bytes| -> Result<Bytes, MachineError> {
         read_page(&*copy, &live, &cuts, Request::decode(request).map_err(failed)?).map_err(|error| match error {
@@ -78,7 +81,10 @@ fn read_page(copy: &dyn Store, live: &LiveRanges, cuts: &Cuts, request: Request)
         Request::Chunks { bucket, since, until, from } => (Family::Bucket(bucket), Some(since..until), from),
     };
     let live = if let Family::Bucket(bucket) = family { live.get(&bucket) } else { None };
-    let (mut page, mut scanned_bytes, mut is_full) = (PageWriter::default(), 0, false);
+
+    let mut page = PageWriter::default();
+    let mut scanned_bytes = 0;
+    let mut is_full = false;
     let mut next = Some(from.to_vec());
     while !is_full && let Some(from) = next.take() {
         let mut skipped_bytes = 0;
@@ -88,6 +94,7 @@ fn read_page(copy: &dyn Store, live: &LiveRanges, cuts: &Cuts, request: Request)
                 next = Some(key.to_vec());
                 return ControlFlow::Break(());
             }
+
             scanned_bytes += key.len() + value.len();
             let wanted = counters.as_ref().and_then(|counters| next_wanted(key, counters));
             let after_garbage = live.and_then(|ranges| next_live(key, ranges));
@@ -96,6 +103,7 @@ fn read_page(copy: &dyn Store, live: &LiveRanges, cuts: &Cuts, request: Request)
                 skipped_bytes = 0;
                 return ControlFlow::Continue(());
             };
+
             skipped_bytes += key.len() + value.len();
             if skipped_bytes < SEEK_AFTER_BYTES {
                 return ControlFlow::Continue(());

@@ -66,10 +66,12 @@ impl Held {
     fn read(key: &[u8], mut row: &[u8]) -> Result<(u32, Held), Malformed> {
         let mut bucket = key.strip_prefix(ROWS_FROM).unwrap_or_default();
         row.try_get_u8()?;
-        let (bytes, below) = (row.try_get_u64_le()?, row.try_get_u64_le()?);
+        let bytes = row.try_get_u64_le()?;
+        let below = row.try_get_u64_le()?;
         let mut pass = None;
         if !row.is_empty() {
-            let (until, bytes) = (row.try_get_u64_le()?, row.try_get_u64_le()?);
+            let until = row.try_get_u64_le()?;
+            let bytes = row.try_get_u64_le()?;
             pass = Some(Pass { until, bytes, from: Bytes::copy_from_slice(row) });
         }
         Ok((bucket.try_get_u32()?, Held { bytes, below, pass }))
@@ -118,9 +120,11 @@ impl Importer {
         if store.stats().corrupt {
             return Err(SnapshotError::Corrupt);
         }
+
         let mut found = held_buckets(&store)?;
         let mut unwanted: BTreeSet<u32> = store.buckets().into_iter().collect();
-        let (mut batch, mut buckets) = (Batch::new(), Vec::new());
+        let mut batch = Batch::new();
+        let mut buckets = Vec::new();
         batch.delete_range(Family::Meta, &[], KEYS_END);
         for (&id, &bytes) in &summary.buckets {
             let held = found.remove(&id).and_then(|held| held.within(bytes, summary.latest));
@@ -129,6 +133,7 @@ impl Importer {
             let is_pulled_whole = held.below == 0 && held.pass.as_ref().is_some_and(|pass| pass.bytes == bytes);
             buckets.push(Wanted { id, bytes, reused_bytes: held.bytes, held, is_pulled_whole });
         }
+
         unwanted.into_iter().for_each(|id| batch.drop_bucket(id));
         store.write(batch)?;
         Ok(Importer {
@@ -145,6 +150,7 @@ impl Importer {
         if let Some(page) = page {
             self.write_page(Page::decode(page)?)?;
         }
+
         let latest = self.summary.latest;
         let Some(bucket) = self.buckets.get_mut(self.at) else {
             return match self.metadata_from.clone() {
@@ -152,6 +158,7 @@ impl Importer {
                 None => self.finish().map(|()| ImportStep::Done),
             };
         };
+
         if let Some(Pass { until, from, .. }) = bucket.held.pass.clone() {
             let until = if until == latest { u64::MAX } else { until };
             let request = Request::Chunks { bucket: bucket.id, since: bucket.held.below, until, from };
@@ -191,13 +198,16 @@ impl Importer {
             }
             self.metadata_from = page.next;
         }
+
         self.write(batch, FLUSH_BYTES)
     }
 
     /// Removes the current bucket, so that it is pulled whole.
     fn discard(&mut self) -> Result<(), StoreError> {
-        let (bucket, mut batch) = (&mut self.buckets[self.at], Batch::new());
-        (bucket.held, bucket.reused_bytes) = (Held::default(), 0);
+        let bucket = &mut self.buckets[self.at];
+        let mut batch = Batch::new();
+        bucket.held = Held::default();
+        bucket.reused_bytes = 0;
         batch.drop_bucket(bucket.id);
         bucket.held.write(bucket.id, &mut batch);
         // The flush frees the space of its files.
@@ -206,7 +216,8 @@ impl Importer {
 
     /// Records that the current bucket equals the sender's, and turns to the next one.
     fn complete(&mut self) -> Result<(), StoreError> {
-        let (bucket, mut batch) = (&mut self.buckets[self.at], Batch::new());
+        let bucket = &mut self.buckets[self.at];
+        let mut batch = Batch::new();
         bucket.held.bytes = bucket.bytes;
         batch.create_bucket(bucket.id);
         bucket.held.write(bucket.id, &mut batch);
@@ -239,13 +250,15 @@ impl Import for Importer {
     }
 
     fn progress(&self) -> ImportProgress {
-        let (mut progress, mut missing_bytes) = (ImportProgress::default(), 0_u128);
+        let mut progress = ImportProgress::default();
+        let mut missing_bytes = 0_u128;
         for bucket in &self.buckets {
             let held_bytes = bucket.held.bytes.min(bucket.bytes);
             progress.done_bytes += held_bytes;
             progress.reused_bytes += bucket.reused_bytes;
             missing_bytes += u128::from(bucket.bytes - held_bytes);
         }
+
         // The missing chunks are assumed to compress like the others.
         let on_disk = missing_bytes.saturating_mul(self.summary.table_bytes.into());
         let on_disk = on_disk / u128::from(self.summary.total_bytes().max(1));

@@ -59,7 +59,8 @@ impl Summary {
         if bytes.try_get_u8()? != VERSION {
             return Err(Malformed("the summary is from a newer build"));
         }
-        let (latest, table_bytes) = (bytes.try_get_u64_le()?, bytes.try_get_u64_le()?);
+        let latest = bytes.try_get_u64_le()?;
+        let table_bytes = bytes.try_get_u64_le()?;
         let mut buckets = BTreeMap::new();
         while bytes.has_remaining() {
             buckets.insert(bytes.try_get_u32_le()?, bytes.try_get_u64_le()?);
@@ -107,7 +108,8 @@ impl Request {
             REQUEST_METADATA => Ok(Request::Metadata { from: bytes }),
             REQUEST_CHUNKS => {
                 let bucket = bytes.try_get_u32_le()?;
-                let (since, until) = (bytes.try_get_u64_le()?, bytes.try_get_u64_le()?);
+                let since = bytes.try_get_u64_le()?;
+                let until = bytes.try_get_u64_le()?;
                 Ok(Request::Chunks { bucket, since, until, from: bytes })
             }
             _ => Err(Malformed("unknown request")),

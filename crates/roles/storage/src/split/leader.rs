@@ -143,6 +143,7 @@ async fn catch_up<'a>(host: &'a HostedGroup, nodes: &[NodeId], child: GroupId) -
         if host.monotonic() > *host.splits().requested_at.lock() + CALLER_SILENCE_MAX {
             return Err(Stop::Postpone);
         }
+
         let lagging = nodes.iter().zip(reached).find(|(_, has_reached)| !has_reached).map(|(node, _)| *node);
         let hold = host.hold_writes().await;
         let Some(node) = lagging else { return Ok(hold) };
@@ -150,6 +151,7 @@ async fn catch_up<'a>(host: &'a HostedGroup, nodes: &[NodeId], child: GroupId) -
         if let Ok(result) = tokio::time::timeout(CATCH_UP_PAUSE, all).await {
             return result.map(|_| hold);
         }
+
         drop(hold);
         attempts += 1;
         if attempts == CATCH_UP_ATTEMPTS {

@@ -60,6 +60,7 @@ impl Hosting {
             let Some(parent) = self.storage.hosted(split.parent) else { continue };
             seeds.insert(child, true);
             parent.splits().report(child, SeedProgress::Forking);
+
             let hosting = self.clone();
             let split = split.clone();
             let map = Arc::clone(map);
@@ -172,6 +173,7 @@ impl Hosting {
             self.replicas.remove(child, group.replica_id());
             return group.shutdown().await;
         }
+
         let host = self.storage.host_seed(seed, self.router.clone());
         self.connect(&host);
         tracing::info!(group = %child, replica = %group.replica_id(), "replica started");
@@ -193,6 +195,7 @@ async fn follow(
         if !Arc::ptr_eq(source, &parent.shared()) {
             return Err("the replica fell behind and has received a snapshot".into());
         }
+
         let frozen_at = {
             let state = source.state.read();
             match state.split_stage(child) {
@@ -201,6 +204,7 @@ async fn follow(
                 Some(SplitStage::Finished | SplitStage::Cancelled) => return Err("the split has ended".into()),
             }
         };
+
         let group = parent.group().clone();
         let index = frozen_at.unwrap_or(applied);
         machine = blocking(move || group.apply_to(&mut machine, index).map(|()| machine)).await??;
@@ -209,6 +213,7 @@ async fn follow(
             let is_exact = machine.applied().last.map(|last| last.index) == frozen_at;
             return if is_exact { Ok(machine) } else { Err("the copy was taken after the freeze".into()) };
         }
+
         parent.splits().report(child, SeedProgress::Following(applied));
         let more = parent.group().wait_status(|status| status.applied_index > Some(applied));
         more.await.map_err(|_| "the replica has stopped")?;

@@ -19,6 +19,7 @@ pub(super) async fn run(hosting: &Hosting) {
         {
             tracing::debug!(%error, "failed to record that this node has no tier; will retry");
         }
+
         // A group that missed the end of a stream's tiering would keep sizing its buckets by the local retention.
         let hosts = Vec::from_iter(view.map.data_groups().filter_map(|group| hosting.storage.hosted(group.id)));
         for host in hosts {

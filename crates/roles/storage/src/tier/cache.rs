@@ -291,6 +291,7 @@ impl Cache {
         wait: Duration,
     ) -> Result<Option<Arc<FetchedPage>>, Fault> {
         let until = self.env.clock.monotonic() + wait;
+
         for _ in 0..=FETCHES_PER_CALL_MAX {
             let left = until.saturating_sub(self.env.clock.monotonic());
             match self.find_or_fetch(lookup, need) {
@@ -311,6 +312,7 @@ impl Cache {
     fn find_or_fetch(self: &Arc<Self>, lookup: &Lookup, need: Need) -> Result<Arc<FetchedPage>, Option<Outcome>> {
         let contents = &mut *self.contents.lock();
         let (header, page) = self.locate(contents, lookup, lookup.target)?;
+
         let found = if need == Need::Bounds || page.stored().is_empty() {
             Ok(FetchedPage::new(page, Vec::new(), self.memory.open()))
         } else if need == Need::Record
@@ -332,6 +334,7 @@ impl Cache {
         } else {
             Err(self.fetch_run(contents, header, vec![page], 1))
         };
+
         if matches!(need, Need::Replay(_)) {
             self.fetch_ahead(contents, lookup, page);
         }
@@ -384,7 +387,10 @@ impl Cache {
                 }
             }
         }
-        let (cache, key, row) = (Arc::clone(self), *key, row.clone());
+
+        let cache = Arc::clone(self);
+        let key = *key;
+        let row = row.clone();
         Err(self.start(contents, FetchKey::Search(key, target), async move {
             let _permit = cache.admit(key.stream, 0..=0).await;
             let keep = |header: &ObjectHeader| {
@@ -399,6 +405,7 @@ impl Cache {
         let mut spare = contents.spare_bytes(&current, self.bytes_max);
         let mut window = WINDOW_WEIGHT_MAX;
         let mut target = lookup.target;
+
         for _ in 0..=OBJECTS_AHEAD {
             let Ok((header, first)) = self.locate(contents, lookup, target) else { return };
             for page in header.pages().skip_while(|page| *page != first) {
@@ -411,6 +418,7 @@ impl Cache {
                     spare -= cost;
                     self.fetch_run(contents, Arc::clone(&header), run, 0);
                 }
+
                 window = window.saturating_sub(page.weight());
                 target.from = page.counters().end;
                 if spare == 0 || window == 0 || !target.is_reached_by(lookup.last_released()) {
@@ -485,15 +493,18 @@ impl Cache {
         if let Some(running) = contents.fetches.get(&key) {
             return Some(Arc::clone(running));
         }
+
         let (FetchKey::Search(ShardKey { stream, .. }, _) | FetchKey::Page((ObjectName { stream, .. }, ..))) = key;
         let mut slot = self.fetch_slots.open(Holder::Stream(stream), None);
         if !slot.try_grow_to(1) {
             self.fetch_slots.note(PressureKind::Shortened);
             return None;
         }
+
         let outcome = Outcome::default();
         contents.fetches.insert(key.clone(), Arc::clone(&outcome));
-        let (cache, own) = (Arc::clone(self), Arc::clone(&outcome));
+        let cache = Arc::clone(self);
+        let own = Arc::clone(&outcome);
         self.env.tasks.spawn("tier_fetch", OnFailure::ShutDown, async move {
             let fetch = async {
                 if let Err(fault) = work.await {

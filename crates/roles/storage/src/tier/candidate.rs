@@ -117,11 +117,13 @@ impl Candidate<'_> {
             Some(header) => header,
             None => tier.objects.search(self.key, &lookup.row, &mut search, |_| {}).await?,
         };
+
         let first = header.page_of(lookup.target).expect("its last page reaches the target");
         if first.is_gap() {
             let reason = format!("{} has a gap", header.name.key());
             return Err(Fault::Unreadable { counters: first.counters(), reason });
         }
+
         let run = tier.objects.run_from(&header, first).await?;
         *known = Some(header);
         Ok(run.last().map_or(first, |(page, _)| *page).counters().end)

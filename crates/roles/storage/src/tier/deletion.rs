@@ -88,6 +88,7 @@ impl TierObjects {
         let pages = Vec::from_iter(header.pages());
         let mut builder = ObjectBuilder::new(header.name, header.previous, header.earlier_bytes);
         let mut is_changed = false;
+
         let mut rest = pages.as_slice();
         while let Some(&page) = rest.first() {
             if !is_changed && page.counters().start >= kept_from {
@@ -96,6 +97,7 @@ impl TierObjects {
             if page.is_gap() {
                 builder.add_gap(page.last().counter);
             }
+
             let mut kept = Vec::new();
             let run = self.run_from(header, page).await?;
             rest = &rest[run.len()..];

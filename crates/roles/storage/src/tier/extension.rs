@@ -158,6 +158,7 @@ async fn list_folders(leader: Leader<'_>) -> Result<(), String> {
     replica.unlisted().shards.lock().retain(|(stream, _)| is_tiered(&leader.view.load().map, *stream));
     let keys =
         Vec::from_iter(replica.unlisted().shards.lock().iter().map(|&(stream, shard)| ShardKey { stream, shard }));
+
     for some in keys.chunks(REQUESTS_AT_ONCE) {
         replica.read_barrier().await.map_err(text)?;
         let found = try_join_all(Vec::from_iter(some.iter().map(|key| unknown_generation(leader, *key)))).await?;
@@ -166,6 +167,7 @@ async fn list_folders(leader: Leader<'_>) -> Result<(), String> {
             let shards = stale.collect();
             raise_above(leader, highest, shards).await?;
         }
+
         for key in some {
             replica.unlisted().shards.lock().remove(&(key.stream, key.shard));
         }
@@ -257,11 +259,14 @@ async fn extend_row(leader: Leader<'_>, key: ShardKey) -> Result<(), String> {
     // An emptied or wrong store lists nothing.
     confirmed_tier(replica).await.map_err(text)?;
     replica.propose(vec![TierStep::Extend(key.stream, key.shard, found.clone().map(Box::new))]).await.map_err(text)?;
-    let (stream, shard) = (stream.stream.name.as_str(), key.shard);
+
+    let stream = stream.stream.name.as_str();
+    let shard = key.shard;
     if let Some(Extension { runs, next, uploaded, .. }) = &found {
         let newest_arrival = uploaded.arrival.to_rfc3339();
         tracing::info!(stream, %shard, first = runs[0].first, next, newest_arrival, "took over objects from the tier");
     }
+
     let (extended, _) = row_of(replica, key);
     for folder in own {
         if let Some(objects) = unused_part(folder, &extended) {

@@ -73,6 +73,7 @@ impl Lookup {
             (Err(Fault::Unreadable { .. }), Some(cause)) => Err(Miss::Fault(Fault::Unreachable(cause))),
             (Err(fault), _) => Err(Miss::Fault(fault)),
         };
+
         let stalled = |cause: &str| {
             tier.status.note_stalled(self.key, format!("cannot read {} of {}: {cause}", self.key.shard, self.stream));
         };
@@ -154,6 +155,7 @@ impl Lookup {
             }
             Err(miss) => return Err(self.error(miss)),
         };
+
         let last = fetched.chunks.iter().rfind(|chunk| chunk.first() < below);
         let last =
             last.map(|chunk| RecordMark { counter: chunk.last().min(below.previous()), arrival: chunk.arrival() });
@@ -217,6 +219,7 @@ impl Lookup {
             }
             Ok((joined.last, joined.chunks))
         };
+
         match read.await {
             Ok((page, chunks)) => self.exported(page, &chunks, tip),
             Err(Fault::Unreadable { counters, .. }) => Ok(self.gap(counters.end, tip)),

@@ -19,10 +19,12 @@ pub(super) async fn run(hosting: &Hosting, tier: &Tier) {
     loop {
         let late = || Err(format!("no response within {PROBE_TIMEOUT:?}"));
         let found = tokio::time::timeout(PROBE_TIMEOUT, probe.find_marker()).await.unwrap_or_else(|_| late());
+
         let location = &tier.options.location;
         tier.status.set_confirmed(matches!(found, Ok(Marker::Known(_))));
         let failure = found.as_ref().err().map(|cause| format!("cannot use {location}: {cause}"));
         tier.status.set(Activity::Probe, failure);
+
         let was_announced = probe.is_announced;
         if let Ok(marker) = found
             && !was_announced
@@ -68,6 +70,7 @@ impl Probe<'_> {
                 ));
             }
         }
+
         objects.put_marker(self.own_marker).await?;
         if !objects.has_marker(self.own_marker).await? {
             return Err("an object that was just written is missing".to_owned());
@@ -84,6 +87,7 @@ impl Probe<'_> {
         let TierOptions { location, grace, local_retention } = self.tier.options.clone();
         let graces = [(*node, grace)].into();
         let command = SetTier { replaces, settings: TierSettings { marker, location, graces, local_retention } };
+
         match propose(&**metadata, &command).await {
             Ok(Ok(recorded)) => {
                 view.wait(|view| view.map.version() >= recorded.version).await;

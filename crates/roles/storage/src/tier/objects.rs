@@ -155,6 +155,7 @@ impl TierObjects {
                     Err(cause) => drop(failing.insert(number, cause)),
                 }
             }
+
             let Some(header) = bytes.and_then(|bytes| ObjectHeader::decode(name, &bytes).ok()) else {
                 search.unreadable();
                 continue;
@@ -181,6 +182,7 @@ impl TierObjects {
         {
             return Err(Fault::Unreachable(format!("{cause}, and so did all other objects of the shard")));
         }
+
         let came_back = |header: ObjectHeader| {
             let fault = Fault::Unreachable(format!("{} has just come back", header.name.key()));
             if search.is_result(&header) { Ok(header) } else { Err(fault) }
@@ -191,6 +193,7 @@ impl TierObjects {
                 return came_back(header);
             }
         }
+
         let name = self.name(key, row, search.lowest());
         match self.header(name).await? {
             Stored::Unreadable(reason) => Err(Fault::Unreadable { counters: search.remaining(), reason }),
@@ -211,6 +214,7 @@ impl TierObjects {
         let mut numbers = row.first..row.next;
         let mut probe = numbers.start;
         let mut oldest = None;
+
         while !numbers.is_empty() {
             let mut header = self.header(self.name(key, &row, probe)).await?;
             // One lost object must not pass for the end of the deleted ones.
@@ -223,6 +227,7 @@ impl TierObjects {
             }
             probe = numbers.start.midpoint(numbers.end);
         }
+
         if let Some(header) = &oldest
             && self.has_other_records(key, &row, header).await?
         {
@@ -239,11 +244,15 @@ impl TierObjects {
         let mut probe = row.next - 1;
         while !numbers.is_empty() {
             match self.header(self.name(key, row, probe)).await? {
-                Stored::Intact(header) => (newest, numbers.start) = ((probe, header.last()), probe + 1),
+                Stored::Intact(header) => {
+                    newest = (probe, header.last());
+                    numbers.start = probe + 1;
+                }
                 Stored::Unreadable(_) => numbers.end = probe,
             }
             probe = numbers.start.midpoint(numbers.end);
         }
+
         let (number, last) = newest;
         let differing = row.uploaded.filter(|known| {
             if number + 1 == row.next {
@@ -253,6 +262,7 @@ impl TierObjects {
             }
         });
         let Some(known) = differing else { return Ok(false) };
+
         // A repair may only have moved the boundaries.
         match self.has_chunk(key, row, known).await {
             Ok(has_chunk) => Ok(!has_chunk),
@@ -281,6 +291,7 @@ impl TierObjects {
                 }
             }
         };
+
         match self.header(header.name).await? {
             Stored::Intact(current) if current != *header => Ok(PageRead::Replaced(current)),
             Stored::Intact(_) => Err(Fault::Unreadable { counters: page.counters(), reason }),
@@ -314,6 +325,7 @@ impl TierObjects {
                 return Ok(PageRead::Intact(intact));
             }
         }
+
         let mut intact = match self.page(header, first).await? {
             PageRead::Intact(chunks) => vec![(first, chunks)],
             PageRead::Replaced(replaced) => return Ok(PageRead::Replaced(replaced)),

@@ -51,6 +51,7 @@ pub(super) async fn run(hosting: &Hosting, tier: &Tier) {
     // Version 0.3.0 compares the start times.
     let own = format!("{:015} {:032x}", env.now().as_millis(), env.random.u128());
     let mut notes = Notes { key, own, ..Notes::default() };
+
     loop {
         if !status.is_confirmed() {
             notes.doubt();
@@ -58,6 +59,7 @@ pub(super) async fn run(hosting: &Hosting, tier: &Tier) {
             env.sleep(super::ROUND).await;
             continue;
         }
+
         let checked = notes.check(objects, || env.clock.monotonic()).await;
         let failure = checked.err().map(|cause| format!("cannot use {}: {cause}", notes.key));
         status.set_presence(notes.presence);

@@ -62,6 +62,7 @@ pub(crate) async fn import(replica: TierReplica<'_>, key: ShardKey, payload: &By
     let cut = cut.map(|(counter, arrival)| RecordMark { counter, arrival });
     let import = ImportRow { stream: key.stream, shard: key.shard, row, visible_from, cut };
     replica.propose(vec![TierStep::Import(Box::new(import))]).await?;
+
     let shared = replica.shared();
     let state = shared.state.read();
     let shard = state.shard(key.stream, key.shard).ok_or(NodeError::NoSuchShard { group: replica.id() })?;

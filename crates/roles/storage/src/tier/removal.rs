@@ -73,6 +73,7 @@ async fn round(leader: Leader<'_>) -> Result<(), String> {
     if due.is_empty() {
         return Ok(());
     }
+
     let Some(agreed) = replica.grace_times(grace).await else { return Ok(()) };
     let mut result = Ok(());
     for some in due.chunks(SHARDS_AT_ONCE) {
@@ -87,6 +88,7 @@ async fn round(leader: Leader<'_>) -> Result<(), String> {
                 }
             }
         }
+
         if replica.propose(steps).await.is_err() || !leader.may_use_store() {
             break;
         }

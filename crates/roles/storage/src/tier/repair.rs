@@ -85,6 +85,7 @@ pub(super) async fn repair(
 
 async fn find(tier: &Tier, Lookup { key, row, target, .. }: &Lookup) -> Result<BadObjects, Fault> {
     let mut search = ObjectSearch::new(row, *target).expect("a check has met the record");
+
     match tier.objects.search(*key, row, &mut search, |_| {}).await {
         Ok(header) => {
             let numbers = header.name.number..header.name.number + 1;
@@ -134,6 +135,7 @@ async fn add_released_records(
     if released.counter >= bad.last.counter {
         return Err(Fault::Unreachable("its records have just been released".to_owned()));
     }
+
     let end = released.counter.next();
     let mut target = visible.target;
     while target.is_reached_by(released) {
@@ -143,6 +145,7 @@ async fn add_released_records(
             Some((header, page)) => tier.objects.chunks(header, page).await,
             None => Err(Fault::Unreadable { counters: counters.clone(), reason: reason.to_owned() }),
         };
+
         let first = counters.start.max(page.map_or(Counter::ZERO, |(_, page)| page.counters().start));
         let is_given_up = visible.row.lost_at(first).is_some_and(|lost| lost.end >= counters.end);
         match chunks {

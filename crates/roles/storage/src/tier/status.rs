@@ -191,10 +191,12 @@ impl Status {
     /// Also exports the result as a metric.
     pub fn fault(&self) -> Option<String> {
         let now = self.now();
-        let (failures, mut unreadable, mut stalled) =
-            (self.failures.lock(), self.unreadable.lock(), self.stalled.lock());
+        let failures = self.failures.lock();
+        let mut unreadable = self.unreadable.lock();
+        let mut stalled = self.stalled.lock();
         unreadable.retain(|_, (_, failure)| now < failure.latest + UNREADABLE_FOR);
         stalled.retain(|_, failure| now < failure.latest + STALLED_FOR);
+
         let of_reads =
             unreadable.values().map(|(_, failure)| failure).chain(stalled.values().filter(|one| one.is_lasting()));
         let fault = failures.values().chain(of_reads).next().map(|failure| failure.text.clone());

@@ -85,6 +85,7 @@ impl Tier {
         let cluster = self.objects.cluster;
         let names = self.objects.folders(&cluster.to_string()).await?;
         let map = view.load().map.clone();
+
         let mut streams = BTreeSet::new();
         for stream in names.iter().filter_map(|name| name.parse::<u32>().ok()).map(|uid| StreamUid(uid.into())) {
             let own = TierFolder { cluster: None, stream, shard: None };
@@ -97,6 +98,7 @@ impl Tier {
             if is_expected || self.objects.list(&folder).await?.is_empty() {
                 continue;
             }
+
             if known.is_none() {
                 tracing::warn!(
                     folder,

@@ -48,6 +48,7 @@ async fn sweep(hosting: &Hosting, tier: &Tier) -> Result<(), String> {
     }
     let Some(settings) = map.tier() else { return Ok(()) };
     let Some(agreed) = replica.for_tier().grace_times(settings.grace()).await else { return Ok(()) };
+
     let mut emptied = Vec::new();
     let mut result = Ok(());
     for garbage in due(tier, map, agreed.passed) {
@@ -64,6 +65,7 @@ async fn sweep(hosting: &Hosting, tier: &Tier) -> Result<(), String> {
             Err(cause) => result = Err(cause.into()),
         }
     }
+
     if has_undated || !emptied.is_empty() {
         let command = SweepTier { now: agreed.start.max(tier.env.now()), emptied };
         if let Err(error) = propose(&*hosting.metadata, &command).await {

@@ -57,6 +57,7 @@ pub(super) async fn run(leader: Leader<'_>) {
         failures.extend(due.iter().filter_map(|upload| earlier.remove_entry(&upload.key())));
         let now = replica.env().clock.monotonic();
         due.retain(|upload| failures.get(&upload.key()).is_none_or(|(retry_at, _)| *retry_at <= now));
+
         let batches = batches(due, tier.object_bytes, tier.uploads_max);
         let results = join_all(Vec::from_iter(batches.into_iter().map(|batch| upload_batch(leader, batch)))).await;
         let mut has_progress = false;
@@ -70,6 +71,7 @@ pub(super) async fn run(leader: Leader<'_>) {
                 Err(cause) => failures.insert(key, (replica.env().clock.monotonic() + RETRY_AFTER, cause)),
             };
         }
+
         let failure = failures.values().next().map(|(_, cause)| format!("cannot upload records: {cause}"));
         tier.status.set(Activity::Upload(replica.id()), failure);
         if !has_progress {
@@ -84,6 +86,7 @@ fn due(leader: Leader<'_>) -> Vec<Upload> {
     let shared = leader.replica.shared();
     let state = shared.state.read();
     let now = leader.replica.env().now();
+
     let of_shard = |shard: &Shard| {
         let map = live_stream(&view.map, shard.stream)?;
         // The group learns of a changed setting after the catalog.
@@ -95,6 +98,7 @@ fn due(leader: Leader<'_>) -> Vec<Upload> {
         if logged.is_none() && !is_old && bytes < leader.tier.object_bytes {
             return None;
         }
+
         // Nothing may be added to a folder that the catalog is about to delete.
         map.shard(shard.epoch.shard)?;
         let newest = shard.extents.last().map(|extent| RecordMark { counter: extent.last, arrival: extent.arrival });
@@ -112,6 +116,7 @@ fn due(leader: Leader<'_>) -> Vec<Upload> {
             bytes,
         })
     };
+
     let mut due: Vec<Upload> = state.shards().filter(|shard| !shard.is_stale()).filter_map(of_shard).collect();
     due.retain(|upload| !leader.replica.unlisted().contains(upload.key()));
     due.sort_by_key(|upload| upload.since);
@@ -154,6 +159,7 @@ async fn try_batch(
     let memory = tier.memory.charge_when_free(tier.object_bytes as usize + READ_BACK_BYTES);
     let charge = tokio::time::timeout(MEMORY_WAIT, memory).await.ok().and_then(Result::ok);
     let _charge = charge.ok_or_else(|| NodeError::unavailable("the request memory is exhausted"))?;
+
     // The batch was planned from a state that may have been ahead of the store.
     replica.read_barrier().await?;
     let mut built: Vec<(Upload, BuiltObject)> = Vec::new();
@@ -170,8 +176,10 @@ async fn try_batch(
             Err(error) => return Err(error),
         }
     }
+
     let new = built.iter().filter(|(upload, _)| !upload.is_logged);
     replica.propose(new.map(|(upload, object)| upload.begin(object)).collect()).await?;
+
     // This check follows the scans. After a pause, another leader may have finished the range and released its records.
     built.retain(|(upload, object)| upload.is_pending(replica, object));
     let puts = join_all(Vec::from_iter(built.iter().map(|(_, object)| tier.objects.upload(object)))).await;
@@ -228,15 +236,19 @@ pub(super) async fn add_local_records(
             last = end;
             break;
         }
+
         let (read, mut chunks) = replica.read_page(key, from).await?;
         if read.page.next <= from {
             return Err(NodeError::unavailable("the records are not stored yet"));
         }
         if read.is_gap {
-            let (shard, from, until) = (key.shard, from.bits(), read.page.next.bits());
+            let shard = key.shard;
+            let from = from.bits();
+            let until = read.page.next.bits();
             tracing::error!(stream_uid = %key.stream, %shard, from, until, "the tier omits records that no replica can read");
             builder.add_gap(read.page.next.previous());
         }
+
         from = read.page.next;
         chunks.retain(|chunk| chunk.last() <= until.counter);
         let add = move || {

@@ -59,6 +59,7 @@ fn measure(replica: TierReplica<'_>, stream: StreamUid) -> TierReply {
     let rows = shards().filter_map(|shard| shard.tier.as_deref());
     let mut runs = rows.flat_map(|row| row.runs().filter(|(_, numbers)| numbers.end > row.deleted));
     let is_foreign = |(cluster, _): Source| replica.tier().is_none_or(|tier| tier.owned_from(cluster).is_none());
+
     TierReply {
         has_borrowed: runs.any(|(run, _)| run.source.is_some_and(is_foreign)),
         bytes: shards().filter_map(|shard| Some(shard.tier.as_ref()?.bytes())).sum(),
@@ -171,12 +172,14 @@ async fn read_pages(tier: &Tier, lookup: &mut Lookup, kind: Check, reply: &mut T
             None => {}
         }
         let header = tier.objects.search(lookup.key, &lookup.row, &mut search, |_| {}).await?;
+
         while let Some(page) = header.page_of(lookup.target) {
             for (page, chunks) in read_run(tier, &header, page).await? {
                 tier.status.note_passed(lookup.key, page.last().counter);
                 reply.bytes += chunks.iter().map(|chunk| plain_chunk_bytes(chunk.value()) as u64).sum::<u64>();
                 lookup.target = Target { from: page.counters().end, ..lookup.target };
             }
+
             let is_done = if let Check::Release { end } = kind {
                 lookup.target.from >= end
             } else {
@@ -214,10 +217,12 @@ async fn give_up(replica: TierReplica<'_>, key: ShardKey, through: Counter) -> R
     let Some(mut range) = verify(replica, key, through, Check::GiveUp).await?.unreadable.filter(has_record) else {
         return Ok(TierReply::default());
     };
+
     range.counters.start = range.counters.start.max(earlier.counters.start);
     // The operator has seen no later record.
     range.counters.end = through.next();
     replica.propose(vec![TierStep::Shard(key.stream, key.shard, ObjectStep::GiveUp(range.counters.clone()))]).await?;
+
     let shared = replica.shared();
     let lost = shared.state.read().shard(key.stream, key.shard).and_then(|shard| shard.tier.as_ref()?.lost_at(through));
     if lost.is_none() {
@@ -225,8 +230,10 @@ async fn give_up(replica: TierReplica<'_>, key: ShardKey, through: Counter) -> R
             format!("{LOST_RANGES_MAX} separate ranges of the shard are given up already; trim the oldest ones");
         return Err(NodeError::unavailable(reason));
     }
+
     replica.tier().iter().for_each(|tier| tier.status.note_passed(key, through));
-    let (from, until) = (range.counters.start.bits(), range.counters.end.bits());
+    let from = range.counters.start.bits();
+    let until = range.counters.end.bits();
     tracing::warn!(stream_uid = %key.stream, shard = %key.shard, from, until, "an operator gave up records in the tier");
     Ok(TierReply { unreadable: Some(UnreadableRange { is_given_up: true, ..range }), ..TierReply::default() })
 }

@@ -78,6 +78,7 @@ impl ExtentCopy {
             let incomplete = RepairError::Incomplete { stream: self.stream, shard: self.shard };
             return if self.is_complete(&shared.state.read()) { Ok(None) } else { Err(incomplete) };
         }
+
         // The stream may have been deleted meanwhile.
         let Some(plan) = shared.state.read().read_plan(self.no, self.next) else { return Ok(None) };
         let store = Arc::clone(&shared.store);
@@ -91,6 +92,7 @@ impl ExtentCopy {
                 page = other;
             }
         }
+
         self.next = page.next;
         self.has_gap |= page.entries.is_none();
         let entries = page.entries.unwrap_or_default();
@@ -116,10 +118,12 @@ impl ExtentCopy {
         if page.tip <= self.extent.last || page.next <= self.next {
             return None;
         }
+
         let mut chunks = StoredChunk::read_list(&list).ok()?;
         chunks.retain(|chunk| (self.next..=self.extent.last).contains(&chunk.last()));
         chunks.iter().try_for_each(StoredChunk::verify).ok()?;
         self.expired_before = self.expired_before.max(page.visible_from);
+
         let entries = chunks.into_iter().map(|chunk| {
             let key = ChunkKey { shard: self.no, last: chunk.last(), arrival: chunk.arrival() };
             (key.encode().to_vec(), chunk.into_value())
