@@ -69,8 +69,8 @@ pub trait Machine: Send + 'static {
         command.len()
     }
 
-    /// The size of a command of small rows that takes as long to apply as `command`. A machine that keeps large values
-    /// as slices of their command returns less than its length, which can spare it the blocking pool.
+    /// The cost of applying `command`, as the bytes of small rows that take equally long. A machine that does not copy
+    /// large values returns less than the command's length, so that it can be applied without the blocking pool.
     fn weight_bytes(&self, command: &Bytes) -> usize {
         command.len()
     }

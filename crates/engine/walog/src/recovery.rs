@@ -212,7 +212,8 @@ impl Recovery<'_> {
             }
         }
 
-        // Without this, every failed start with a hole would add a segment.
+        // Corruption that needs no quarantine does not start a new segment, or every failed start with a hole would add
+        // one.
         any_corruption &= segments[&end.segment].keep || !replay.is_complete();
         let tail = &found[&end.segment];
         let segment_bytes = tail.header.map_or(tail.bytes, |header| header.segment_bytes);

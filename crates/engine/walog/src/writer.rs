@@ -128,7 +128,8 @@ impl Driver {
             if disk.spares() > spares {
                 state.gained_spare();
             }
-            // A purge can free many segments, and each takes a sync. The step of the pending batch continues here.
+            // A purge can free many segments, and each takes a sync. Write the pending batch first: its step resumes
+            // this loop.
             if !state.pending.is_empty() && state.spares_ready >= self.shared.options.spares_wanted() {
                 break;
             }

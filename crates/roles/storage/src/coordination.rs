@@ -31,7 +31,7 @@ use turns::Turns;
 const WORK_SLOTS: usize = 2;
 /// Larger messages are decoded on the blocking pool. The replies to a full batch of lease renewals are smaller.
 const INLINE_BYTES: usize = 32 << 10;
-/// Table requests past [`INLINE_BYTES`] take their turns under this name, because decoding them is expensive already.
+/// All table requests above [`INLINE_BYTES`] queue under this name, because finding their table needs a costly decode.
 const LARGE_REQUESTS: &str = "";
 
 /// The volatile state of a replica of the coordination group.

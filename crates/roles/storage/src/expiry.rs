@@ -24,9 +24,9 @@ const FULL_DISK_TIME: Duration = Duration::from_secs(300);
 /// While the log is full, ticks are at least this fraction of that time apart. A year then takes 300 entries of the
 /// log's reserve, and a restart loses at most 3 % of the time.
 const FULL_LOG_DIVISOR: u32 = 32;
-/// How long a tick waits for the count of the records that queues lose by it.
+/// How long a tick waits for the count of the records that it expires before a queue has delivered them.
 const COUNT_TIME: Duration = Duration::from_secs(10);
-/// The same while a call waits. It is well within the caller's timeout.
+/// Replaces [`COUNT_TIME`] while a call waits for the tick. It is well within the caller's timeout.
 const HURRIED_COUNT_TIME: Duration = Duration::from_secs(1);
 /// How long another replica may take to report its running time.
 const QUERY_TIMEOUT: Duration = Duration::from_millis(500);
@@ -41,6 +41,7 @@ pub(crate) async fn tick_if_due(replica: &LocalReplica) -> Result<(), NodeError>
     if is_due { tick(replica, COUNT_TIME).await } else { Ok(()) }
 }
 
+/// Whether the group can skip a tick: it has no records, or its disk is full and no record is due.
 fn can_wait(replica: &LocalReplica, log_full_for: Duration) -> bool {
     let is_full = replica.check_space().is_err();
     let shared = replica.shared();
@@ -52,7 +53,8 @@ fn can_wait(replica: &LocalReplica, log_full_for: Duration) -> bool {
         return oldest.is_none() && elapsed < IDLE_TIME;
     }
 
-    // The rest of the log is for the entries that free space. But a restart forgets the time that no tick has logged.
+    // A full log's reserve is for the entries that free space, so ticks are rare. They cannot stop, because a restart
+    // loses the running time since the last one.
     let is_recent = elapsed < pause_on_full_disk(log_full_for);
     let horizon = |of: &Stream| state.time_for(of.retention, elapsed, Some(of)).minus(of.retention);
     is_recent && oldest.is_none_or(|oldest| state.streams().all(|stream| horizon(stream) <= oldest))
@@ -62,7 +64,7 @@ fn pause_on_full_disk(log_full_for: Duration) -> Duration {
     FULL_DISK_TIME.max(log_full_for / FULL_LOG_DIVISOR)
 }
 
-/// Logs a gap at once, so that it precedes the caller's entry.
+/// Ticks at once if this node's clock has jumped, so that the gap is in the log before the caller's entry.
 pub(crate) async fn catch_up(replica: &LocalReplica) -> Result<(), NodeError> {
     if !counts_running_time(replica) || is_in_step(replica) { Ok(()) } else { tick(replica, HURRIED_COUNT_TIME).await }
 }
@@ -113,7 +115,7 @@ fn lap(replica: &LocalReplica, state: &GroupState) -> Lap {
     replica.stopwatch().observe(state.ticks(), None).expect("a replica starts its stopwatch")
 }
 
-/// Whether the running time explains this node's time.
+/// Whether this node's clock is close to the time of the last tick plus the running time since.
 fn is_in_step(replica: &LocalReplica) -> bool {
     let shared = replica.shared();
     let state = shared.state.read();
@@ -185,6 +187,7 @@ async fn other_laps(replica: &LocalReplica, router: &Router, ticks: u64) -> Vec<
     join_all(Vec::from_iter(queries)).await.into_iter().flatten().collect()
 }
 
+/// Proposes `tick`, and starts the next lap at the moment up to which the tick has `measured`.
 async fn log(
     replica: &LocalReplica,
     tick: &RunningTick,

@@ -77,7 +77,7 @@ async fn first_since(
     fetch_wait: Duration,
 ) -> Result<Counter, NodeError> {
     let local = find_local(replica, shard, at).await?;
-    // This follows the local search, which takes a bucket for empty if it is released meanwhile.
+    // Check this after the local search, to which a bucket that is released meanwhile looks empty.
     match Lookup::released(&replica.shared(), shard, Counter::ZERO, at) {
         // A result at the cut of a trim is lower, and lets the reader see that gap.
         Some(lookup) if !is_cut(replica, shard, local) => lookup.counter(replica.for_tier(), fetch_wait).await,

@@ -135,7 +135,7 @@ impl ShardMachine {
         Ok(outcomes)
     }
 
-    /// Shows a batch's ticks and puts to the stopwatch. Returns the position after the batch.
+    /// Reports a batch's ticks and puts to the stopwatch. Returns the counter to publish once the batch is stored.
     fn observe(&self, state: &GroupState, effects: &Effects) -> Counter {
         self.current.stopwatch.observe(state.ticks(), effects.appended.iter().map(|put| put.arrival).min());
         state.latest()

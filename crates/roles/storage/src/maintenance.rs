@@ -25,7 +25,7 @@ use std::time::Duration;
 
 /// The first check of expiry comes this soon after the start, to log the downtime. Later pauses double.
 const FIRST_TICK_AFTER: Duration = Duration::from_secs(1);
-/// So many failed ticks in a row are more than a change of leader.
+/// From this many failed ticks in a row, a warning is logged. A change of leader causes fewer.
 const FAILED_TICKS_MAX: u32 = 6;
 /// How often [`wait_flushed`] checks, and requests a flush again.
 const FLUSH_CHECK_INTERVAL: Duration = Duration::from_secs(1);

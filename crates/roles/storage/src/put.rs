@@ -64,8 +64,8 @@ pub(crate) async fn put(
     Ok(reply)
 }
 
-/// A retry can find its outcome in the state before the store has its records. Reads do not wait for those, so its
-/// acknowledgement must.
+/// Delays the acknowledgement until reads can see its records. A retry can find its outcome in the state before those
+/// records are published.
 async fn until_readable(host: &HostedGroup, results: &[Vec<RecordResult>]) -> Result<(), NodeError> {
     let published = host.shared().published();
     let is_unpublished = |result: &RecordResult| match result {
@@ -182,9 +182,9 @@ fn is_duplicate(outcome: &RequestOutcome, index: u64) -> bool {
 
 /// Reconstructs the results of the attempt that was applied.
 ///
-/// Its admission is not stored, but it admitted a prefix of each shard's records, because an exhausted budget stays
-/// exhausted for the rest of a call. If it omitted a whole shard, there is no way to know which one, and every record
-/// gets `TooOld` (I12).
+/// The outcome does not list the admitted records. They are a prefix of each shard's records, because an exhausted
+/// budget stays exhausted for the rest of a call. If the attempt omitted a whole shard, the outcomes cannot be matched
+/// to the shards, and every record gets `TooOld` (I12).
 fn results_from_recorded(request: &PutRequest, outcome: &RequestOutcome) -> Vec<Vec<RecordResult>> {
     let outcomes = match outcome {
         RequestOutcome::Items(items) if items.len() == request.items.len() => items.as_slice(),

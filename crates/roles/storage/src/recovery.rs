@@ -23,7 +23,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
-/// A fallback elects itself this far below the best survivor's term, so that any complete copy of that one is later.
+/// A fallback's term is this far below the best survivor's, so that any complete copy of that survivor is newer.
 const FALLBACK_TERMS: u64 = 1_000_000;
 
 /// The fallbacks that this process need not open again, by group and generation.

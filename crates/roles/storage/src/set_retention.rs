@@ -7,7 +7,8 @@ use anabranch_shard::{Outcome, Rejection, SetRetention, Stream};
 use anabranch_types::Timestamp;
 use std::time::Duration;
 
-/// How long a change waits for the count of the records that queues lose by it. It is well within the caller's timeout.
+/// How long a change waits for the count of the records that it expires before a queue has delivered them. It is well
+/// within the caller's timeout.
 const COUNT_TIME: Duration = Duration::from_secs(1);
 
 /// Also works on a full disk: a shorter retention frees space, and a longer one must apply before records expire (I11).

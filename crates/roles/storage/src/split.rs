@@ -103,8 +103,8 @@ impl LocalReplica {
         self.shared().state.read().frozen_for()
     }
 
-    /// Replaces the `result` of a call for a shard that has moved. This check must come last: a split can drop a bucket
-    /// during a scan, which then takes it as empty, and the group's position passes the child's first records.
+    /// Replaces the `result` of a call for a shard that has moved. This check must come last. A bucket that a split
+    /// drops during a scan looks empty, so the reader's position would skip the child's first records.
     pub(crate) fn unless_moved<T>(&self, key: ShardKey, result: Result<T, NodeError>) -> Result<T, NodeError> {
         let is_served = !matches!(result, Err(NodeError::NotLeader { .. }));
         if is_served && self.shared().state.read().has_moved(key.stream, key.shard) {

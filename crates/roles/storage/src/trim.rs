@@ -52,7 +52,7 @@ pub(crate) async fn last_below(
     permit: Option<Share>,
 ) -> Result<Option<RecordMark>, NodeError> {
     let local = find_local_below(host, key, below, permit).await?;
-    // This follows the local search, which takes a bucket for empty if it is released meanwhile.
+    // Check this after the local search, to which a bucket that is released meanwhile looks empty.
     let released = shard_of(host, key)?.released();
     if let Some(lookup) = Lookup::released(&host.shared(), key, below, Timestamp::EPOCH) {
         return lookup.record_below(host.for_tier(), below, FETCH_WAIT).await;

@@ -40,7 +40,8 @@ impl Group {
     /// Like [`Group::read_barrier`], but does not wait for this leader's own entries, whose apply can wait for a flush.
     /// That suffices if only the leader acknowledges a write, and only once reads see it.
     ///
-    /// It sends no heartbeat if `carried` makes a majority. The read then sees what was acknowledged before that was created.
+    /// It sends no heartbeat if `carried` and this leader are a majority. The read then sees every write that was
+    /// acknowledged before `carried` was created.
     ///
     /// # Errors
     /// Those of [`Group::read_barrier`].
@@ -95,8 +96,8 @@ impl Group {
         linearizer.await_ready(&self.raft).await.map(drop).map_err(unavailable)
     }
 
-    /// Whether a barrier skips openraft's queue. A full barrier must not overtake the proposals there, and that of a
-    /// replica without peers would never yield.
+    /// Whether a barrier skips openraft's queue. A full barrier may not, because it would overtake queued proposals. A
+    /// replica without peers may not either, because its barrier would never yield to other tasks.
     fn uses_published_index(&self, awaited: Awaited) -> bool {
         awaited == Awaited::EarlierTerms && self.raft.metrics().borrow_watched().membership_config.nodes().count() > 1
     }

@@ -47,7 +47,7 @@ async fn pace(raft: Raft<RaftTypes, MachineAdapter>, options: GroupOptions) {
         if is_renewed || metrics.borrow_watched().membership_config.voter_ids().eq([this]) {
             silence = Duration::ZERO;
         }
-        // The followers are not to blame for the time in which this task did not run.
+        // Time in which this task did not run is not silence of the followers.
         silence += began.elapsed().min(2 * options.heartbeat);
 
         if !is_paused(silence, options.election_max) && raft.trigger().heartbeat().await.is_err() {

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::io;
 use tokio::sync::oneshot;
 
-/// The lost replicas' terms are unknown, but two elections a second would take 15 years to reach the next generation's.
+/// Above the unknown terms of the lost replicas: at two elections a second, one generation's terms last for 15 years.
 pub fn first_term_of(generation: u8) -> u64 {
     u64::from(generation) * 1_000_000_000
 }

@@ -27,7 +27,8 @@ use tokio::time::Instant;
 const WAIT_MAX: Duration = Duration::from_millis(20);
 /// Entries carry a new commit index once this time has passed since the last one.
 const BATCH_FOR: Duration = Duration::from_millis(10);
-/// Or once this many bytes have been sent. Larger batches save little, and would be applied on the blocking pool.
+/// Entries also carry a new commit index after this many bytes. Larger batches save little, and would be applied on the
+/// blocking pool.
 const BATCH_BYTES: usize = 64 << 10;
 
 type Request = AppendEntriesRequest<RaftTypes>;

@@ -41,17 +41,17 @@ async fn export_any_copy(
         let Some(Ok((mut read, list))) = reply.map(|reply| unpack::<ReadablePage>(&reply?)) else { continue };
         let chunks = StoredChunk::read_list(&list).map_err(corrupt)?;
         if let Some(last) = chunks.last() {
-            // A follower's position says nothing about the imported records that it has yet to apply.
+            // A follower's position can be past imported records that it has not applied, so continue after its chunks.
             read.page.next = last.last().next();
             return Ok((read, chunks));
         }
         if !read.is_gap && *voter == status.replica {
-            // Only expired records were in the way.
+            // This replica's unreadable range held only expired records.
             return Ok((read, chunks));
         }
     }
 
-    // An export also reports a gap after an error that may pass. A read tells corruption from that.
+    // An export also reports a gap after a transient error. Only a read distinguishes that from corruption.
     let request = ReadRequest {
         group: replica.id(),
         shard: key,

@@ -103,7 +103,7 @@ struct Batches {
     unapplied: Unapplied,
 }
 
-/// An expensive entry overlaps no other, because it can change what they cost.
+/// An expensive entry is in flight alone, because it can change the cost of other entries.
 #[derive(Default, Clone, Copy, PartialEq, Eq)]
 enum Phase {
     #[default]

@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::{Mutex as Queue, OwnedMutexGuard};
 
-/// Shorter than a gateway's attempt, so that it learns that the request had no effect.
+/// Shorter than a gateway's timeout, so that the gateway learns that its request had no effect.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Only the first request of each table waits in `next`, so a request waits for at most one of each other table.

@@ -98,7 +98,7 @@ async fn confirm(
     let all = BTreeSet::from_iter(shared.state.read().streams().map(|stream| stream.uid));
 
     if !counts_running_time(replica) {
-        // The group has one time for all its streams, so one that is spared keeps the others too.
+        // The group has one clock for all its streams, so nothing expires unless all of them are confirmed.
         let streams = if all.is_subset(&streams) { all } else { BTreeSet::new() };
         let now = agreed.now.min(until).minus(agreed.stepped);
         let found = overdue(&shared.state.read(), |stream| stream.visible_from(now), &streams);

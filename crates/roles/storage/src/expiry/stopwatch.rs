@@ -6,7 +6,8 @@ use parking_lot::Mutex;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-/// Pass it the group's number of ticks while the state is locked, or an older number could restart a newer lap.
+/// Holds the current [`Lap`]. Callers must keep the state locked while they pass its number of ticks, or an outdated
+/// number could restart a newer lap.
 #[derive(Default)]
 pub(crate) struct Stopwatch {
     clock: OnceLock<Arc<dyn Clock>>,
@@ -16,15 +17,16 @@ pub(crate) struct Stopwatch {
     pub turn: tokio::sync::Mutex<()>,
 }
 
-/// The time after one tick.
+/// The running time that this replica has measured since the group's last tick.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Lap {
+    /// The number of the tick that began the lap.
     pub ticks: u64,
-    /// Never before the measurement that the tick has logged.
+    /// The start of the lap. It is never before that tick was measured, so no time counts twice.
     pub since: Monotonic,
     /// Whether `since` is that measurement, because this replica proposed the tick.
     pub is_exact: bool,
-    /// The arrival and the moment of the put whose date was furthest behind.
+    /// The arrival time of the put that the slowest clock has dated, and the moment at which that put was applied.
     slowest_put: Option<(Timestamp, Monotonic)>,
 }
 
@@ -34,7 +36,8 @@ impl Lap {
         self.slowest_put.map(|(arrival, applied)| arrival.plus(at.saturating_sub(applied)))
     }
 
-    /// How far this lap moves `trim_clock` by `at`. Time from before a put must not age it, whatever clock has dated it.
+    /// The time to which this lap has moved `trim_clock` at the moment `at`. It stops at the slowest clock that has
+    /// dated a record, or that record would age by time from before its put.
     pub fn reached(&self, trim_clock: Timestamp, at: Monotonic) -> Timestamp {
         let time = trim_clock.plus(self.elapsed(at));
         self.slowest_clock(at).map_or(time, |slowest| slowest.min(time))
@@ -79,7 +82,7 @@ impl Stopwatch {
         Some(*lap)
     }
 
-    /// Notes whether the log is full `now`. Returns for how long each call has found it full.
+    /// Notes whether the log is full `now`. Returns how long it has been full without interruption.
     pub fn log_full_for(&self, is_full: bool, now: Monotonic) -> Duration {
         let mut since = self.log_full_since.lock();
         *since = is_full.then(|| since.unwrap_or(now));

@@ -136,7 +136,7 @@ pub(crate) fn admit(
 
     let budgets = Arc::clone(host.budgets());
     let mut put = AdmittedPut { request, attempt, items, results, budgets, may_be_written: AtomicBool::new(false) };
-    // Only now, so that an error refunds the budgets.
+    // This step can fail, so it follows the creation of `put`, whose drop refunds the budgets.
     for item in &mut put.items {
         item.part = admitted_part(&put.request.items[item.item], &put.results[item.item])?;
     }

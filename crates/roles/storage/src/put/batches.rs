@@ -266,7 +266,7 @@ impl State {
 /// Reserves in-flight capacity in the group, proposes one entry and sends each caller its result.
 async fn write(host: &HostedGroup, queued: Vec<QueuedPut>) {
     host.wait_thawed().await;
-    // Before the reservation, because a fence needs one too while it holds this lock.
+    // Lock before reserving. A fence reserves capacity while it holds this lock, so the other order could deadlock.
     let _fences = host.puts().routing.read().await;
     let bytes_max = queued.iter().map(|put| put.command_bytes_max).sum();
     let reservation = host.group().admit(bytes_max).await;

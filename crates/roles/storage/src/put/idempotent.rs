@@ -44,7 +44,7 @@ pub(super) async fn write(
     attempt: Attempt,
 ) -> Result<Vec<Vec<RecordResult>>, NodeError> {
     host.check_leader()?;
-    // Its error must wait: a written record must not be reported as rejected.
+    // Return this error only after deduplication: a written record must not be reported as rejected.
     let prepared = prepare(host, &request, attempt).await;
 
     for _ in 0..PASSES_MAX {
@@ -135,8 +135,8 @@ fn accepted(outcome: &RequestOutcome) -> Option<(u64, usize)> {
 
 /// The results of a request that was applied, and must not be applied again (I12).
 ///
-/// Its outcome does not show which records were proposed, so the results come from the receipts. A record without one
-/// was certainly not written only if all that the request stored still have theirs.
+/// Its outcome does not show which records were proposed, so the results come from the receipts. If any receipt of the
+/// request was evicted, a record without one may have been written, and gets `TooOld`.
 fn results_of_applied(mut known: Known, shards: &[OpenShard], outcome: &RequestOutcome) -> Vec<Vec<RecordResult>> {
     let (index, mut missing) = accepted(outcome).unwrap_or_default();
     for result in known.iter_mut().flatten().flatten() {

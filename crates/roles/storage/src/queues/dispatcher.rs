@@ -40,8 +40,8 @@ pub(super) struct Dispatcher<'h> {
     /// The queue's clock and the monotonic time at the start. The time between two leaders is not counted, so the
     /// clock never runs fast, whatever their wall clocks show (I14).
     origin: (u64, Monotonic),
-    /// Each with its end. A wait ends only after a search. Otherwise a slow group would seem empty to
-    /// every short wait, and a periodic worker would never get its records.
+    /// The waiting calls, each with its deadline. A wait ends only after a search for records. Otherwise a slow group
+    /// would seem empty to every short wait, and a periodic worker would never get its records.
     waits: Vec<(Kind, Monotonic, Reply)>,
     /// Alternates, so that neither a backlog nor failing records starve the other.
     prefers_new: bool,

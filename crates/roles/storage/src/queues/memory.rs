@@ -41,7 +41,7 @@ impl QueueMemory {
         metrics::queue_records(group.to_string()).set(count as f64);
     }
 
-    /// What the other groups leave to this one.
+    /// The most records that `group` may hold, given those that the other groups hold.
     pub(super) fn records_max(&self, group: GroupId) -> usize {
         let others = self.counts.lock().iter().filter(|(id, _)| **id != group).map(|(_, count)| count).sum();
         self.group_max.saturating_mul(FULL_GROUPS_MAX).saturating_sub(others).min(self.group_max)

@@ -8,7 +8,7 @@ use std::time::Duration;
 const PERIOD: Duration = Duration::from_secs(1);
 /// No records are kept while more than the budget divided by this is in use. That bounds all queues together.
 const BUDGET_DIVISOR: u64 = 4;
-/// Nor are any kept for so long after a request was rejected, so that its retry finds the memory.
+/// No records are kept for this long after a request was rejected, so that its retry finds free memory.
 const SHORTAGE: Duration = Duration::from_secs(5);
 /// Enough to estimate a small burst.
 const RECORDS_MIN: usize = 32;

@@ -20,7 +20,7 @@ pub(super) const SCAN_RECORDS_MAX: usize = 4_000;
 const SCAN_BYTES_MAX: u64 = 512 << 10;
 /// How long a shard is left out after a failed read, so that it does not delay the others.
 const PAUSE: Duration = Duration::from_secs(2);
-/// The same for its released records while a page is fetched from the tier.
+/// How long a shard's released records are left out while a page is fetched from the tier.
 const FETCH_PAUSE: Duration = Duration::from_millis(50);
 
 /// Returns expanded chunks. Uses none of the shard's read limits.

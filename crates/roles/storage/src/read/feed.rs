@@ -43,7 +43,8 @@ struct Feed {
     next_round: u64,
     check_at: Monotonic,
     roster: Roster,
-    /// Each yields a shard that has changed, and counters before that change among which it has no record.
+    /// Each yields a shard that has changed, and a range of counters before the change in which the shard has no
+    /// record.
     changes: FuturesUnordered<BoxFuture<'static, (ShardNo, Range<Counter>)>>,
 }
 
@@ -94,7 +95,7 @@ pub(crate) async fn poll(host: &HostedGroup, poll: FeedPoll) -> Result<Option<Fe
     let mut waits = poll.waits;
     loop {
         feed.serve(Round::new(host, poll.follower, &mut reply)).await;
-        // This follows the registrations, so a later term ends the wait below.
+        // Check after registering for changes, so that a term that begins later ends the wait below.
         host.check_leader()?;
         if host.group().term() != term {
             return Ok(None);

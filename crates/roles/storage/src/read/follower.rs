@@ -1,7 +1,7 @@
 //! A follower's part of a read that the leader has granted.
 //!
-//! A follower's applied records are a prefix of the shard. If it doubts that they are what the leader would return, it
-//! returns none (docs/internals/adr/0021-follower-reads.md).
+//! A follower's applied records are a prefix of the shard. It returns no records unless it is certain that the leader
+//! would return the same ones (docs/internals/adr/0021-follower-reads.md).
 
 use super::backlog::Backlog;
 use super::own_copy::{permits_for, scan_in_memory, scan_with_permit};

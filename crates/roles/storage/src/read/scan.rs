@@ -245,8 +245,8 @@ impl Scan {
         ControlFlow::Break(())
     }
 
-    /// Copies the records of a stored chunk that belong in the reply. Breaks if it leaves some out, with no reason if they
-    /// are not published yet.
+    /// Copies the records of a stored chunk that belong in the reply. Breaks if it leaves some out: with `None` if they
+    /// are not published yet, and otherwise with the cause.
     fn copy_records(
         &self,
         key: &[u8],

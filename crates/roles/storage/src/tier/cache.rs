@@ -44,7 +44,7 @@ const OBJECTS_AHEAD: usize = 2;
 /// each other's pages.
 const RESERVED_FOR: Duration = Duration::from_secs(2);
 const PAGE_IDLE_MAX: Duration = Duration::from_secs(10);
-/// The same for a page with unread records, while its stream is read. A slow reader of many shards returns late.
+/// How long an idle page with unread records stays while its stream is read. A slow reader of many shards returns late.
 const TURN_IDLE_MAX: Duration = Duration::from_secs(120);
 const HEADER_IDLE_MAX: Duration = Duration::from_secs(120);
 /// A failed fetch is not repeated for this long, and its callers get its fault.

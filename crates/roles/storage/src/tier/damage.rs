@@ -1,4 +1,4 @@
-//! Tells a damaged object from an outage. Stores report both with a cut response, a 500, a 503 or a 403.
+//! Distinguishes a corrupt object from an outage. Stores report both with a truncated response, a 500, a 503 or a 403.
 
 use super::objects::TierObjects;
 use anabranch_s3::StoreError;

@@ -88,7 +88,7 @@ fn is_holding(replica: TierReplica<'_>) -> bool {
 
 /// Whether a read from `from` could pass over records that are about to return.
 pub(crate) fn must_wait(replica: TierReplica<'_>, key: ShardKey, from: Counter) -> bool {
-    // A shard is marked before it leaves the list, so this order misses neither.
+    // A shard is marked as stale before it leaves the unlisted ones, so the checks in this order cannot miss it.
     if is_holding(replica) && replica.unlisted().contains(key) {
         return true;
     }

@@ -217,7 +217,7 @@ impl TierObjects {
 
         while !numbers.is_empty() {
             let mut header = self.header(self.name(key, &row, probe)).await?;
-            // One lost object must not pass for the end of the deleted ones.
+            // Check the previous object too, or one lost object would look like the last of the deleted ones.
             if matches!(header, Stored::Unreadable(_)) && probe > numbers.start {
                 header = self.header(self.name(key, &row, probe - 1)).await?;
             }

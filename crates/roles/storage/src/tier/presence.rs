@@ -13,7 +13,7 @@ use std::time::Duration;
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Another process checks within this.
 const PROOF_TIME: Duration = Duration::from_secs(15);
-/// This node's previous process explains two: with its note, and with a late put.
+/// This node's previous process can cause two changes: the note that it left, and one delayed put.
 const CHANGES_MAX: u32 = 2;
 
 /// What a process knows of others.
@@ -98,7 +98,8 @@ impl Notes {
         let written = if is_own { Ok(()) } else { objects.put(&self.key, self.own.clone().into()).await };
         self.is_written = written.is_ok();
         if is_changed {
-            // A full store rejects puts until it is emptied. A deleted note provokes its writer just as well.
+            // A full store rejects puts but allows deletions. Another process restores a deleted note too, and so
+            // reveals itself.
             let is_undone = self.is_written || objects.delete(&self.key).await.is_ok();
             self.changes = self.changes.saturating_add(is_undone.into());
             self.undone_at = Some(now());

@@ -80,7 +80,7 @@ pub struct PutChunk {
 }
 
 impl Put {
-    /// Reads the body that follows kind and version. `bundled` has the chunks for which it has the length 0.
+    /// Reads the body that follows kind and version. A chunk of length 0 stands for the next chunk in `bundled`.
     pub(crate) fn read(reader: &mut Reader<'_>, version: u8, bundled: Reader<'_>) -> Result<Self, Malformed> {
         let arrival = reader.timestamp("arrival")?;
         let requests = reader.u16("request count")?;
@@ -173,6 +173,7 @@ struct Entry {
 }
 
 impl PutItem {
+    /// Assigns the records' counters and arrival time, and adds their chunks to the shard's open bucket.
     fn apply(self, state: &mut GroupState, entry: &mut Entry, effects: &mut Effects) -> ItemOutcome {
         let start = Counter::new(state.generation, entry.log_index, 0);
         let dates_from = state.dates_from(self.shard);

@@ -131,7 +131,8 @@ impl RunningTick {
             running.confirmed = running.ticks;
         }
 
-        // This closes the gap that the previous slow advance left, so such gaps do not add up.
+        // Running time that does not advance the clock shortens the newest gaps. Otherwise every tick that a slow clock
+        // holds back would add to them.
         running.shorten(self.elapsed.saturating_sub(self.advance));
         let time = running.step(state.trim_clock.plus(self.advance), self.now, self.stepped);
         (running, time)

@@ -34,7 +34,7 @@ pub struct ShardCut {
     pub shard: ShardId,
     /// The last record to hide.
     pub last: RecordMark,
-    /// What the extent of that record loses, if it keeps later records.
+    /// The bytes to subtract from the extent of `last`, if that extent also has later records.
     pub bytes: u64,
 }
 
@@ -89,7 +89,7 @@ impl ShardCut {
         let shard = state.numbers.get(&(self.stream, self.shard)).and_then(|no| state.shards.get_mut(no));
         let Some(shard) = shard.filter(|shard| self.last.counter >= shard.kept_from()) else { return };
 
-        // The arrival bounds those of later records, so it must cover the extents that go.
+        // New records are never dated before the cut, so its arrival must be at least that of each removed extent.
         let mut arrival = shard.cut.map_or(self.last.arrival, |earlier| earlier.arrival.max(self.last.arrival));
         for extent in shard.extents.extract_if(.., |extent| extent.last <= self.last.counter) {
             arrival = arrival.max(extent.arrival);

@@ -258,7 +258,7 @@ impl ReceiptTable {
 
     /// Ends a command: evicts the oldest receipts beyond `limits`.
     pub(crate) fn evict(&mut self, now: Timestamp, limits: ReceiptLimits, effects: &mut Effects) {
-        // Not before the end of an entry, whose next key follows from the last slot.
+        // Compact only between entries, because the key of an entry's next receipt follows from the last slot.
         if self.slots.len() > self.index.len() + self.index.len() / 4 {
             self.slots.retain(|slot| !slot.row.is_empty());
         }

@@ -99,7 +99,8 @@ impl GroupState {
     }
 
     /// An extent expires with the newest record of its bucket, not with its own. Streams of the same retention
-    /// therefore leave a bucket together, and it is dropped without a rewrite. It does not wait for one after `future`.
+    /// therefore leave a bucket together, and it is dropped without a rewrite. If the bucket's newest record is dated
+    /// after `future`, each extent expires with its own.
     fn remove_expired_extents(&mut self, future: Option<Timestamp>, effects: &mut Effects) {
         for shard in self.shards.values_mut() {
             let stream = self.streams.get(&shard.stream).expect("every shard's stream is in the group");

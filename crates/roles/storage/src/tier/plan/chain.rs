@@ -59,7 +59,7 @@ pub fn without_copies(ends: Vec<(Listed, Timestamp)>) -> Vec<Listed> {
 pub struct Chain {
     own: Source,
     created: Timestamp,
-    /// The number after its objects, or the limit for that while it has none.
+    /// The number after the chain's last object. While the chain is empty, an upper bound on that number.
     end: u64,
     runs: Vec<Run>,
     oldest: Option<ObjectHeader>,
@@ -81,13 +81,14 @@ impl Chain {
         Some((name.cluster, name.stream)).filter(|source| *source != self.own)
     }
 
-    /// Whether the wanted objects do precede it, by their `last` readable header.
+    /// Whether the objects of [`Chain::wanted`] precede the chain, given their `last` readable header.
     pub fn fits(&self, last: &ObjectHeader) -> bool {
         match &self.oldest {
             Some(later) => {
                 last.name.generation < later.name.generation && follows(later, last.name.number + 1, Some(last.last()))
             }
-            // Only an own object shows where the borrowed ones end. An older one is of another shard with this name.
+            // The newest object must be in the shard's own folder, because only such an object shows where the borrowed
+            // ones end. If it predates the shard, it belongs to an earlier shard with the same name.
             None => self.source(last.name).is_none() && last.last().arrival >= self.created,
         }
     }
