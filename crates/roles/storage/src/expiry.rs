@@ -1,6 +1,10 @@
 //! Logs a group's running time, by which its records expire (docs/internals/adr/0033-running-time.md).
+//!
+//! `maintenance.rs` calls [`tick_if_due`]. The leader reads the clocks, `expiry/measure.rs` turns the readings into a
+//! tick, and every replica applies that with the shard crate's `command/running_tick.rs`.
 
 pub(crate) mod calls;
+mod measure;
 pub(crate) mod proven;
 pub(crate) mod stopwatch;
 
@@ -14,6 +18,7 @@ use anabranch_shard::{GroupState, Outcome, RunningTick, Stream};
 use anabranch_types::{Monotonic, Timestamp};
 use bytes::Bytes;
 use futures::future::join_all;
+use measure::{OtherLap, Readings, measure};
 use std::time::Duration;
 use stopwatch::Lap;
 
@@ -78,7 +83,7 @@ pub(crate) async fn tick(replica: &LocalReplica, count_time: Duration) -> Result
     }
 
     let _turn = replica.stopwatch().turn.lock().await;
-    let (tick, measured) = measure(replica, &router).await?;
+    let (tick, measured) = next_tick(replica, &router).await?;
     log(replica, &tick, measured, count_time).await
 }
 
@@ -123,8 +128,8 @@ fn is_in_step(replica: &LocalReplica) -> bool {
     state.ticks() > 0 && (expected.minus(JUMP_TOLERATED)..expected.plus(JUMP_TOLERATED)).contains(&replica.env().now())
 }
 
-/// Returns the next tick, and the moment up to which it counts.
-async fn measure(replica: &LocalReplica, router: &Router) -> Result<(RunningTick, Monotonic), NodeError> {
+/// Reads the clocks. Returns the next tick, and the moment up to which it counts.
+async fn next_tick(replica: &LocalReplica, router: &Router) -> Result<(RunningTick, Monotonic), NodeError> {
     // The lap must have seen the puts of earlier leaders.
     replica.read_barrier().await?;
     let shared = replica.shared();
@@ -136,39 +141,22 @@ async fn measure(replica: &LocalReplica, router: &Router) -> Result<(RunningTick
     let own = replica.env().now();
     let agreed = router.agreed_time(replica.id()).await;
     let has_future_records = has_future_records(replica);
+    let has_tables = replica.view().is_some_and(|view| view.load().map.coordination_group() == Some(replica.id()));
+
     let state = shared.state.read();
-    let clock = state.trim_clock();
-
-    let since = |other: &OtherLap| at.saturating_sub(other.at);
-    let elapsed = others.iter().map(|other| other.elapsed + since(other)).fold(begun.elapsed(at), Duration::max);
-    let reached = if begun.ticks > 0 {
-        let others = others.iter().map(|other| other.reached.plus(since(other)));
-        // This node's clock has dated the puts that the others have not seen.
-        others.fold(lap(replica, &state).reached(clock, at), Timestamp::max).min(clock.plus(elapsed)).min(own)
-    } else {
-        let proven = agreed.ok_or_else(no_majority)?.proven;
-        // A new data group begins with a gap, which a clock that is ahead can still close.
-        let has_tables = replica.view().is_some_and(|view| view.load().map.coordination_group() == Some(replica.id()));
-        proven.filter(|_| has_tables || state.streams().next().is_some()).unwrap_or(clock)
-    };
-
-    let tick = RunningTick {
-        now: agreed.map_or(reached.max(clock), |agreed| agreed.now),
-        after: begun.ticks,
-        elapsed,
-        advance: Duration::from_millis(reached.millis_since(clock)),
-        stepped: agreed.map(|agreed| agreed.stepped).unwrap_or_default(),
+    let readings = Readings {
+        trim_clock: state.trim_clock(),
+        begun,
+        current: lap(replica, &state),
+        others,
+        at,
+        own,
+        agreed,
+        has_data: has_tables || state.streams().next().is_some(),
         has_future_records,
-        confirmed: None,
     };
+    let tick = measure(&readings).ok_or_else(no_majority)?;
     Ok((tick, begun.since + begun.elapsed(at)))
-}
-
-/// Another replica's lap, as of the moment of its reply.
-struct OtherLap {
-    elapsed: Duration,
-    reached: Timestamp,
-    at: Monotonic,
 }
 
 /// Another replica may have run longer than this one since the last tick, as after a rolling restart.

@@ -1,6 +1,6 @@
 //! Serves the calls of other nodes about expiry.
 
-use super::{HURRIED_COUNT_TIME, QUERY_TIMEOUT, counts_running_time, lap, log, measure, proven};
+use super::{HURRIED_COUNT_TIME, QUERY_TIMEOUT, counts_running_time, lap, log, next_tick, proven};
 use crate::local_replica::LocalReplica;
 use anabranch_cluster::{AgreedTime, ExpiryCall, ExpiryReply, NodeError, Overdue, WallTimes};
 use anabranch_runtime::{Env, JUMP_TOLERATED};
@@ -109,7 +109,7 @@ async fn confirm(
     }
 
     let _turn = replica.stopwatch().turn.lock().await;
-    let (mut tick, measured) = measure(replica, &router).await?;
+    let (mut tick, measured) = next_tick(replica, &router).await?;
     let streams = &all & &streams;
     tick.now = tick.now.max(agreed.now).min(until);
     tick.stepped = tick.stepped.max(agreed.stepped);

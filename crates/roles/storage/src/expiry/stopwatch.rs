@@ -27,7 +27,7 @@ pub(crate) struct Lap {
     /// Whether `since` is that measurement, because this replica proposed the tick.
     pub is_exact: bool,
     /// The arrival time of the put that the slowest clock has dated, and the moment at which that put was applied.
-    slowest_put: Option<(Timestamp, Monotonic)>,
+    pub(super) slowest_put: Option<(Timestamp, Monotonic)>,
 }
 
 impl Lap {
