@@ -30,6 +30,7 @@ mod rebuild;
 mod rewrite;
 mod scrub;
 mod series;
+mod status;
 mod verify;
 mod write;
 
@@ -50,6 +51,7 @@ use self::ledger::FamilyNumber;
 pub use self::options::SharedResources;
 use self::pace::FlushLock;
 pub use self::provider::RocksProvider;
+use self::status::Status;
 use self::write::State;
 use crate::{
     Batch, Direction, Family, FoundVisitor, KeyRange, OpenError, Rewrite, Store, StoreError, StoreOptions, StoreStats,
@@ -122,7 +124,7 @@ impl RocksStore {
     }
 
     /// Translates an error and latches the first one. Corruption is recorded for the next open.
-    fn fail(&self, operation: &'static str, error: impl Into<String>) -> StoreError {
+    fn fail(&self, operation: &'static str, error: impl Into<Status>) -> StoreError {
         let error = self.read_failed(operation, error);
         // Keep the first failure, since it causes the later ones.
         let is_first = self.failure.set(error.to_string()).is_ok();
@@ -136,7 +138,7 @@ impl RocksStore {
     }
 
     /// Translates an error without latching it. Corruption shows in the statistics from now on.
-    fn read_failed(&self, operation: &'static str, error: impl Into<String>) -> StoreError {
+    fn read_failed(&self, operation: &'static str, error: impl Into<Status>) -> StoreError {
         let error = translate(operation, error);
         if matches!(error, StoreError::Corrupt { .. }) {
             self.files.note_corruption();
@@ -152,28 +154,14 @@ impl RocksStore {
     }
 }
 
-/// Whether an error of opening or scrubbing shows that stored data is lost: a wrong checksum, a missing file or an
-/// unreadable sector.
-fn is_corruption(reason: &str) -> bool {
-    is_unreadable(reason) || reason.contains("No such file or directory")
-}
-
-fn is_unreadable(reason: &str) -> bool {
-    has_corruption_code(reason) || reason.contains("Input/output error")
-}
-
-/// RocksDB's C API returns a status only as text, which starts with its code.
-fn has_corruption_code(reason: &str) -> bool {
-    reason.starts_with("Corruption")
-}
-
-/// Classifies an error by RocksDB's message.
-fn translate(operation: &'static str, error: impl Into<String>) -> StoreError {
-    let reason = error.into();
-    match reason.split(':').next() {
-        Some("Corruption") => StoreError::Corrupt { operation, reason },
-        Some("IO error") if reason.contains("No space left on device") => StoreError::DiskFull { operation, reason },
-        _ => StoreError::Engine { operation, reason },
+fn translate(operation: &'static str, error: impl Into<Status>) -> StoreError {
+    let status = error.into();
+    if status.is_corruption() {
+        StoreError::Corrupt { operation, reason: status.message }
+    } else if status.is_disk_full() {
+        StoreError::DiskFull { operation, reason: status.message }
+    } else {
+        StoreError::Engine { operation, reason: status.message }
     }
 }
 

@@ -12,6 +12,7 @@ use librocksdb_sys as ffi;
 use rocksdb::{AsColumnFamilyRef, AsRawPtr};
 
 use super::ingest::c_path;
+use super::status::Status;
 use super::{Db, Handle};
 use crate::Visitor;
 
@@ -96,12 +97,12 @@ pub(super) fn next_file(db: &Db, family: &Handle<'_>, from: u64) -> Option<u64> 
     Some(unsafe { anabranch_table_next(db.as_raw_ptr(), family.inner(), from) }).filter(|number| *number != 0)
 }
 
-/// Runs a call of the C API that reports failure through its last argument. An error is RocksDB's message.
-pub(super) fn checked<T>(call: impl FnOnce(*mut *mut c_char) -> T) -> Result<T, String> {
+/// Runs a call of the C API that reports failure through its last argument.
+pub(super) fn checked<T>(call: impl FnOnce(*mut *mut c_char) -> T) -> Result<T, Status> {
     let mut error = ptr::null_mut();
     let result = call(&raw mut error);
     // SAFETY: a failed call has stored an allocated string.
-    if error.is_null() { Ok(result) } else { Err(unsafe { take_string(error) }) }
+    if error.is_null() { Ok(result) } else { Err(Status { message: unsafe { take_string(error) } }) }
 }
 
 /// Copies and frees a string that RocksDB has allocated.
@@ -143,15 +144,15 @@ impl<'a> Filtered<'a> {
     }
 
     /// The entries of one file alone, which is read without its database and without a cache.
-    pub(super) fn of_file(path: &Path, from: &'a [u8]) -> Result<Self, String> {
+    pub(super) fn of_file(path: &Path, from: &'a [u8]) -> Result<Self, Status> {
         let path = c_path(path);
         // SAFETY: the path is valid during the call.
         let iterator = checked(|error| unsafe { anabranch_table_iterator(path.as_ptr(), error) })?;
         Ok(Filtered { iterator, options: ptr::null_mut(), from, borrowed: PhantomData })
     }
 
-    /// Visits the entries in ascending order. An error is RocksDB's message.
-    pub(super) fn scan(self, visit: &mut Visitor<'_>) -> Result<ControlFlow<()>, String> {
+    /// Visits the entries in ascending order.
+    pub(super) fn scan(self, visit: &mut Visitor<'_>) -> Result<ControlFlow<()>, Status> {
         // SAFETY: a key and its value are read only while the iterator is valid, and are not kept when it moves.
         unsafe {
             ffi::rocksdb_iter_seek(self.iterator, self.from.as_ptr().cast(), self.from.len());

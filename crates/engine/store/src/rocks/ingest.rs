@@ -16,7 +16,7 @@ use rocksdb::{AsColumnFamilyRef, AsRawPtr, Options};
 use super::filtered::{checked, ingested_host_id};
 use super::held::{Changes, Column, Held};
 use super::rewrite::FILE_PREFIX;
-use super::{Db, Handle, has_corruption_code};
+use super::{Db, Handle, Status};
 
 /// Receives the size of each entry that is written. It may block.
 pub(super) type OnWritten<'a> = &'a mut dyn FnMut(usize);
@@ -57,8 +57,7 @@ pub(super) enum PageCache {
     Evict,
 }
 
-/// SST files that the database does not have yet. Nothing else may write to the database while this exists. Errors are
-/// RocksDB's messages.
+/// SST files that the database does not have yet. Nothing else may write to the database while this exists.
 pub(super) struct Ingestion<'db> {
     db: &'db Db,
     files: Vec<(Handle<'db>, PathBuf)>,
@@ -72,7 +71,7 @@ impl<'db> Ingestion<'db> {
         held: &Held,
         records: PageCache,
         on_written: OnWritten<'_>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, Status> {
         let mut ingestion = Ingestion { db, files: Vec::new() };
         for (column, changes) in held {
             let family = db.cf_handle(&column.name()).expect("the flush has created it");
@@ -91,7 +90,7 @@ impl<'db> Ingestion<'db> {
     }
 
     /// Adds all files durably, or none. `on_linked` runs once they have their final names, before the MANIFEST lists them.
-    pub(super) fn commit(self, on_linked: impl FnOnce()) -> Result<(), String> {
+    pub(super) fn commit(self, on_linked: impl FnOnce()) -> Result<(), Status> {
         let families: Vec<RawFamily> = self.files.iter().map(|(family, _)| family.inner()).collect();
         let paths: Vec<CString> = self.files.iter().map(|(_, path)| c_path(path)).collect();
         let paths: Vec<*const c_char> = paths.iter().map(|path| path.as_ptr()).collect();
@@ -109,13 +108,13 @@ impl<'db> Ingestion<'db> {
             // SAFETY: `prepared` is valid, and is not used again.
             unsafe { anabranch_ingestion_abort(prepared) };
             spares.iter().for_each(|spare| drop(fs::remove_file(spare)));
-            return Err(format!("IO error: cannot link an SST file in {}: {error}", self.db.path().display()));
+            return Err(Status::io(&format!("cannot link an SST file in {}: {error}", self.db.path().display())));
         }
         on_linked();
 
         // SAFETY: `prepared` is valid, and is not used again.
         let committed = checked(|error| unsafe { anabranch_ingestion_commit(self.db.as_raw_ptr(), prepared, error) });
-        if committed.as_ref().err().is_none_or(|reason| has_corruption_code(reason)) {
+        if committed.as_ref().err().is_none_or(Status::is_corruption) {
             spares.iter().for_each(|spare| drop(fs::remove_file(spare)));
         }
         committed
@@ -168,7 +167,7 @@ fn write_file(
     is_bucket: bool,
     pages: PageCache,
     on_written: OnWritten<'_>,
-) -> Result<(), String> {
+) -> Result<(), Status> {
     // A file left by an earlier flush may be a link to a live SST file, which must not be truncated.
     let _ = fs::remove_file(path);
     let path = c_path(path);

@@ -11,7 +11,7 @@ use std::ops::{ControlFlow, Range};
 use rocksdb::properties;
 
 use super::filtered::{Filtered, Origin, Properties, files_of};
-use super::{Db, Handle, RocksStore, is_unreadable};
+use super::{Db, Handle, RocksStore};
 use crate::{Direction, Family, Found, FoundVisitor, KeyRange, StoreError, Visitor};
 
 const OPERATION: &str = "scan";
@@ -229,8 +229,8 @@ impl<'a> Runs<'a> {
             _ if has_changed.get() => Err(Stop::Changed),
             Ok(ControlFlow::Continue(())) => Ok(None),
             Ok(ControlFlow::Break(())) => Err(Stop::Visitor),
-            Err(reason) if is_unreadable(&reason) => Ok(Some(reason)),
-            Err(reason) => Err(Stop::Failed(reason)),
+            Err(status) if status.is_unreadable() => Ok(Some(status.message)),
+            Err(status) => Err(Stop::Failed(status.message)),
         }
     }
 }

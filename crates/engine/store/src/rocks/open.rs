@@ -16,7 +16,7 @@ use super::held::Column;
 use super::inspect::{Contents, Witness, inspect};
 use super::ledger::{FORMAT_KEY, FamilyNumber, LEDGER_FAMILY, LedgerError, META_FAMILY, Record};
 use super::options::{SharedResources, logger, write_options};
-use super::{Db, RocksStore, State, rewrite};
+use super::{Db, RocksStore, State, Status, rewrite};
 use crate::{FORMAT_VERSION, OpenError, StoreOptions};
 
 pub(super) fn open(
@@ -117,10 +117,13 @@ fn remove_leftovers(dir: &Path) -> std::io::Result<()> {
 }
 
 pub(super) fn engine(dir: &Path, error: rocksdb::Error) -> OpenError {
-    let is_corrupt = super::is_corruption(error.as_ref());
+    let status = Status::from(error);
     let dir = dir.to_path_buf();
-    let reason = error.into_string();
-    if is_corrupt { OpenError::Corrupt { dir, reason } } else { OpenError::Engine { dir, reason } }
+    if status.is_data_loss() {
+        OpenError::Corrupt { dir, reason: status.message }
+    } else {
+        OpenError::Engine { dir, reason: status.message }
+    }
 }
 
 pub(super) fn unreadable(dir: &Path, error: LedgerError) -> OpenError {

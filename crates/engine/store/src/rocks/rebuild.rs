@@ -128,7 +128,7 @@ impl RocksStore {
         let own = files.iter().filter(|file| file.column_family_name == name);
         let starts =
             own.filter_map(|file| table::seek(&self.dir().join(file.name.trim_start_matches('/')), from).transpose());
-        starts.collect::<Result<_, _>>().map_err(|reason| translate("scan", reason))
+        starts.collect::<Result<_, _>>().map_err(|status| translate("scan", status))
     }
 }
 

@@ -9,7 +9,7 @@ use rocksdb::{Options, ReadOptions};
 
 use super::filtered::{Filtered, next_file};
 use super::ledger::{LEDGER_FAMILY, META_FAMILY};
-use super::{Db, RocksStore, is_corruption, translate};
+use super::{Db, RocksStore, Status, translate};
 use crate::{Family, StoreError, Visitor};
 
 /// Where an interrupted scrub continues: at a key of the metadata, or at a file's number and a key of that file.
@@ -24,7 +24,7 @@ impl RocksStore {
         visit: &mut Visitor<'_>,
     ) -> Result<Rest, StoreError> {
         match family {
-            Family::Meta => self.scrub_metadata(from, visit).map_err(|error| self.scrub_failed(error.into_string())),
+            Family::Meta => self.scrub_metadata(from, visit).map_err(|error| self.scrub_failed(error.into())),
             Family::Bucket(_) => self.scrub_bucket(family, from, visit),
         }
     }
@@ -49,7 +49,7 @@ impl RocksStore {
             match read {
                 Ok(ControlFlow::Break(())) => return Ok(rest),
                 // A file that the bucket no longer lists may be missing.
-                Err(reason) if file_from(number)? == Some(number) => return Err(self.scrub_failed(reason)),
+                Err(status) if file_from(number)? == Some(number) => return Err(self.scrub_failed(status)),
                 Ok(ControlFlow::Continue(())) | Err(_) => lowest = number + 1,
             }
         }
@@ -72,11 +72,13 @@ impl RocksStore {
         read_family(&files, META_FAMILY, from, visit)
     }
 
-    /// Records corruption for this run, and for later ones if `reason` names an SST file.
-    fn scrub_failed(&self, reason: String) -> StoreError {
-        if !is_corruption(&reason) {
-            return translate("scrub", reason);
+    /// Records corruption for this run, and for later ones if `status` names an SST file.
+    fn scrub_failed(&self, status: Status) -> StoreError {
+        if !status.is_data_loss() {
+            return translate("scrub", status);
         }
+
+        let reason = status.message;
         self.files.note_corruption();
         let tables = self.db.live_files().unwrap_or_default();
         let named = tables.iter().filter(|table| reason.contains(&table.name));

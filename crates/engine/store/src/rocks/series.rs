@@ -10,7 +10,7 @@ use std::ops::{ControlFlow, RangeInclusive};
 
 use super::filtered::{Filtered, Properties};
 use super::held::Changes;
-use super::{Db, Handle};
+use super::{Db, Handle, Status};
 use crate::Visitor;
 
 /// `ingest.cc` has the same two values.
@@ -62,13 +62,13 @@ impl<'a> SeriesScan<'a> {
     }
 
     /// Visits the database's entries in ascending order. A file is read only when the scan nears its first position. At
-    /// the end, returns a position that no entry of the series exceeds. An error is RocksDB's message.
+    /// the end, returns a position that no entry of the series exceeds.
     pub(super) fn run(
         &self,
         db: &Db,
         family: &Handle<'_>,
         visit: &mut Visitor<'_>,
-    ) -> Result<ControlFlow<(), u64>, String> {
+    ) -> Result<ControlFlow<(), u64>, Status> {
         let mut from = self.from.to_vec();
         let mut window = self.position..=self.position;
         let mut files = 1;

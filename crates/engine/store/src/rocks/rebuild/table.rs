@@ -9,6 +9,7 @@ use std::ptr;
 use crate::rocks::filtered::{INGESTED_AT, checked, take_string};
 use crate::rocks::ingest::c_path;
 use crate::rocks::rewrite::REWRITTEN_FOR;
+use crate::rocks::status::Status;
 
 unsafe extern "C" {
     fn anabranch_table_describe(
@@ -44,7 +45,8 @@ impl Table {
         // SAFETY: every pointer is valid during the call.
         let largest = checked(|error| unsafe {
             anabranch_table_describe(path.as_ptr(), &raw mut family, &raw mut host_id, error)
-        })?;
+        })
+        .map_err(|status| status.message)?;
         // SAFETY: the call has succeeded, so it has allocated both strings.
         let [family, host_id] = [family, host_id].map(|text| unsafe { take_string(text) });
         let family = host_id.strip_prefix(REWRITTEN_FOR).map_or(family, str::to_owned);
@@ -54,7 +56,7 @@ impl Table {
 }
 
 /// The first key at or above `from`. All keys must have the length of `from`.
-pub(super) fn seek(path: &Path, from: &[u8]) -> Result<Option<Vec<u8>>, String> {
+pub(super) fn seek(path: &Path, from: &[u8]) -> Result<Option<Vec<u8>>, Status> {
     let path = c_path(path);
     let mut key = from.to_vec();
     // SAFETY: every pointer is valid during the call, which writes at most the length of `key`.
