@@ -381,6 +381,7 @@ impl Group {
             None => status.flushed_index.filter(|_| is_long),
         };
         let wanted = purgeable.filter(|upto| *upto >= first);
+        debug_assert!(wanted <= status.flushed_index, "only flushed entries are purged (I1)");
         if let Some(upto) = self.pending_purge.request(purged, wanted, self.log.is_under_pressure())
             && let Err(error) = self.raft.trigger().purge_log(upto).await
         {

@@ -44,6 +44,7 @@ impl Pipeline {
     pub fn end(&mut self, calls: usize) {
         self.rounds -= 1;
         self.calls -= calls;
+        debug_assert!(self.rounds > 0 || self.calls == 0, "each round ends with the calls that it began with");
     }
 
     pub fn rounds(&self) -> usize {

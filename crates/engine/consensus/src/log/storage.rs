@@ -63,6 +63,10 @@ impl LogStorage {
         LogStorage { forked, ..self }
     }
 
+    fn stored_term(&self) -> Option<u64> {
+        Some(decode_vote(self.log.state().vote?).ok()?.leader_id.term)
+    }
+
     /// Waits before a retry on a full log. Returns true if the group is stopping.
     ///
     /// openraft treats every storage error as fatal. A full disk is not fatal, so the group stalls until there is
@@ -209,6 +213,7 @@ impl RaftLogStorage<RaftTypes> for LogStorage {
     }
 
     async fn save_vote(&mut self, vote: &RaftVote) -> Result<(), io::Error> {
+        debug_assert!(self.stored_term() <= Some(vote.leader_id.term), "a replica's term never falls");
         let vote_syncs = Arc::clone(&self.vote_syncs);
         let encoded = encode_vote(vote);
         // The first leader of a fork repeats the vote that is already durable.

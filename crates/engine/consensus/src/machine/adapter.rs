@@ -102,6 +102,12 @@ impl MachineAdapter {
             || commands().map(|command| machine.weight_bytes(command)).sum::<usize>() <= APPLY_INLINE_BYTES
     }
 
+    /// openraft saves the commit mark before each apply. A group that was removed from the log has none.
+    fn is_past_commit_mark(&self, batch: &Batch) -> bool {
+        let (Some(last), Some(mark)) = (batch.entries.last(), self.log.state().committed) else { return false };
+        last.id.index > mark.index && last.id.term >= mark.term
+    }
+
     async fn apply_batch(&self, batch: Batch) -> io::Result<()> {
         let Batch { entries, responders, bytes } = batch;
         let started = Instant::now();
@@ -141,6 +147,10 @@ impl Batch {
             }
             EntryPayload::Membership(membership) => Payload::Membership(encode_membership(&membership)),
         };
+        debug_assert!(
+            self.entries.last().is_none_or(|last| last.id.index + 1 == id.index),
+            "entries are applied in order, without gaps (I9)"
+        );
         self.entries.push(Committed { id, payload });
         self.responders.push(responder);
     }
@@ -174,6 +184,7 @@ impl RaftStateMachine<RaftTypes> for MachineAdapter {
                 (entry, page) = read_committed(&self.log, entry.log_id.index, end).await?;
             }
             batch.push((entry, responder));
+            debug_assert!(!self.is_past_commit_mark(&batch), "only committed entries are applied (I5)");
             if batch.is_full() {
                 self.apply_batch(std::mem::take(&mut batch)).await?;
             }
@@ -253,10 +264,12 @@ impl RaftSnapshotBuilder<RaftTypes> for Flush {
         let flushed = anabranch_runtime::blocking(job).await.map_err(io::Error::other)?.map_err(machine_failed)?;
         metrics::flush_seconds().record(started.elapsed());
 
+        let last_flushed = flushed.last;
         let reported = match &self.outgoing {
             Some(outgoing) => outgoing.reportable(flushed),
             None => flushed,
         };
+        debug_assert!(reported.last <= last_flushed, "openraft may purge only flushed entries (I1)");
         let mut durable = self.durable.lock();
         // A snapshot may have been installed since the flush began.
         if durable.last < reported.last {
