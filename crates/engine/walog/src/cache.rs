@@ -32,6 +32,7 @@ impl Cache {
     pub(crate) fn remove(&mut self, tick: u64) {
         if let Some(kept) = self.kept.remove(&tick) {
             self.bytes -= kept.bytes;
+            debug_assert!(!self.kept.is_empty() || self.bytes == 0, "the byte count follows the bodies");
         }
     }
 

@@ -139,6 +139,7 @@ impl Group {
         if self.base.is_some_and(|base| base.index >= first_cut) {
             self.base = kept;
         }
+        debug_assert!(self.last().is_none_or(|last| last.index < first_cut), "a truncation leaves no later entry");
         cut.into()
     }
 
@@ -159,6 +160,10 @@ impl Group {
         if self.base.is_none_or(|base| base.index <= upto.index) {
             self.base = Some(upto);
         }
+        debug_assert!(
+            self.last().is_some_and(|last| last.index >= upto.index),
+            "the log continues after its purge mark"
+        );
         gone
     }
 

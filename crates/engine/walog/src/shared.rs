@@ -267,6 +267,7 @@ impl State {
 
     fn finish(&mut self, batch: Batch, file: Arc<dyn File>, took: Duration) -> Vec<Completion> {
         let Batch { ordinal, place, buffer, frames, completions } = batch;
+        debug_assert_eq!(ordinal, self.synced + 1, "batches become durable in order (I1)");
         self.synced = ordinal;
         self.counters.syncs += 1;
         self.counters.sync_time += took;

@@ -195,6 +195,7 @@ impl State {
 
         self.queued_bytes += BATCH_HEADER_BYTES;
         let place = Location { segment: self.head, position: self.cursor.batch_start };
+        debug_assert!(place >= self.durable, "a batch never overwrites durable bytes (I1)");
         let ordinal = self.next_batch;
         self.pending.push_back(Batch { ordinal, place, buffer, frames: 0, completions: Vec::new() });
         self.next_batch += 1;
@@ -402,6 +403,10 @@ impl State {
         };
 
         let (number, segment) = self.segments.pop_first()?;
+        debug_assert!(
+            self.groups.values().filter_map(|group| group.slots().next()).all(|first| first.place.segment > number),
+            "a segment outlives its entries (I1)"
+        );
         Some((number, segment.bytes, disposal))
     }
 
