@@ -53,8 +53,9 @@ impl Charge {
     }
 
     pub(super) fn release(&self, bytes: u64) {
-        self.bytes.fetch_sub(bytes, Ordering::Relaxed);
-        self.budget.bytes.fetch_sub(bytes, Ordering::Relaxed);
+        let of_store = self.bytes.fetch_sub(bytes, Ordering::Relaxed);
+        let of_node = self.budget.bytes.fetch_sub(bytes, Ordering::Relaxed);
+        debug_assert!(bytes <= of_store.min(of_node), "a store releases only bytes that it has charged");
     }
 
     /// Whether the store must flush before its next write.

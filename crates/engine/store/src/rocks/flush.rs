@@ -86,6 +86,7 @@ impl RocksStore {
     fn select(&self) -> Selection {
         // The lock excludes writers, so every counted byte has been applied.
         let mut state = self.state.lock();
+        debug_assert!(state.since_flush.is_none(), "flushes never overlap, and none follows a failed one");
         state.since_flush = Some(Held::new());
         state.flushes_begun += 1;
         Selection {
@@ -204,6 +205,10 @@ impl RocksStore {
     /// records, which the next open removes.
     fn remove_dropped(&self, drops: &[FamilyNumber]) -> Result<(), StoreError> {
         for family in drops {
+            debug_assert!(
+                self.state.lock().buckets.values().all(|live| live != family),
+                "a bucket's column family is never removed (I1)"
+            );
             // Dropping the last handle deletes the SST files, which must not happen under a lock. A bucket that was dropped
             // before its first flush has none.
             let removed = self.state.lock().families.remove(&Column::Bucket(*family));

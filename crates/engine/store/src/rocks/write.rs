@@ -81,6 +81,8 @@ impl State {
             self.each_held().for_each(|held| drop(held.remove(&Column::Bucket(previous))));
         }
         if let Some(family) = family {
+            debug_assert!(family < self.next_number, "a column family's number is reserved before its use");
+            debug_assert!(!self.pending_drops.contains(&family), "a dropped column family is never used again");
             self.record(family, Record::Live(bucket));
             self.buckets.insert(bucket, family);
         }
