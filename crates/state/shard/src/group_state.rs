@@ -100,6 +100,7 @@ impl GroupState {
             return Bytes::from_static(FROZEN_OUTCOME);
         }
 
+        let request_floor = self.requests.floor;
         self.applied = log_index;
         let response = match command {
             Command::Put(put) => put.apply(self, log_index, effects),
@@ -121,6 +122,8 @@ impl GroupState {
             Command::ForgetShards(forget) => forget.apply(self, effects).encode(),
         };
 
+        debug_assert!(self.requests.floor >= request_floor, "the request floor never falls (I12)");
+        debug_assert_eq!(self.numbers.len(), self.shards.len(), "each shard has one number");
         effects.group_row = Some(self.group_row());
         response
     }

@@ -125,6 +125,8 @@ impl ImportChunks {
         let last = newest.last;
         let arrival = newest.arrival;
         let bytes = self.chunks.iter().map(|chunk| plain_chunk_bytes(&chunk.value) as u64).sum();
+        debug_assert!(shard.newest.is_none_or(|newest| newest.last < first), "a shard's counters rise (I3)");
+        debug_assert!(last < start, "imported records precede all later puts (I3)");
         shard.newest = Some(Newest { last, arrival });
         effects.put_extent(no, shard.add_extent(Extent { bucket: bucket.id, first, last, arrival, bytes }));
         outcome

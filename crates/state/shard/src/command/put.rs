@@ -203,6 +203,7 @@ impl PutItem {
 
         let mut last_bits = first.bits() - 1;
         let mut chunk_bytes = 0;
+        debug_assert!(!bucket.is_closed(), "a closed bucket gains no chunk");
         for chunk in self.chunks {
             last_bits += u64::from(chunk.records);
             let last = Counter::from_bits(last_bits).expect("log index and position keep to 63 bits");
@@ -211,6 +212,8 @@ impl PutItem {
             state.digest.add(&key.encode());
             state.digest.add(&chunk.checksum.to_be_bytes());
             bucket.put(key, chunk.value, effects);
+            debug_assert!(shard.newest.is_none_or(|newest| newest.last < last), "a shard's counters rise (I3)");
+            debug_assert!(shard.newest.is_none_or(|newest| newest.arrival <= arrival), "arrival times never fall");
             shard.newest = Some(Newest { last, arrival });
         }
 
@@ -218,6 +221,7 @@ impl PutItem {
         let last = shard.newest.expect("an item has at least one chunk").last;
         assert!(last.log_index() == entry.log_index, "counter {last:?} left the entry {}", entry.log_index);
         if has_extents {
+            debug_assert!(shard.extents.last().is_none_or(|extent| extent.last < first), "extents never overlap");
             let extent = shard.add_extent(Extent { bucket: bucket.id, first, last, arrival, bytes: chunk_bytes });
             effects.put_extent(self.shard, extent);
         }

@@ -52,6 +52,10 @@ impl Seal {
             ShardState::Sealed { closed } => closed,
             ShardState::Open => {
                 let closed = self.closed.max(shard.earliest_arrival(dates_from));
+                debug_assert!(
+                    shard.newest.is_none_or(|newest| newest.arrival <= closed),
+                    "no record follows a shard's end (I4)"
+                );
                 shard.state = ShardState::Sealed { closed };
                 effects.put_row(RowKey::Shard(shard.no).encode(), shard.encode());
                 effects.sealed.push(shard.no);

@@ -64,8 +64,10 @@ impl SetRetention {
             // Raise the floor under both retentions, so that no expired record becomes visible again.
             stream.trim_floor = stream.visible_from(trim_clock);
             stream.retention = self.retention;
+            let old_horizon = stream.trim_floor;
             stream.update_delay(&state.running);
             stream.trim_floor = stream.visible_from(trim_clock);
+            debug_assert!(stream.trim_floor >= old_horizon, "expired records stay expired (I11)");
             stream.retention_change = self.change;
             effects.put_row(RowKey::Stream(stream.uid).encode(), stream.encode());
             state.trim(effects);

@@ -102,6 +102,7 @@ impl ShardCut {
             effects.put_extent(shard.no, *extent);
         }
 
+        debug_assert!(shard.cut.is_none_or(|cut| cut.counter <= self.last.counter), "a cut never moves back");
         shard.cut = Some(RecordMark { arrival, ..self.last });
         effects.put_row(RowKey::Shard(shard.no).encode(), shard.encode());
     }

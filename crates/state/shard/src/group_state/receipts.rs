@@ -290,6 +290,7 @@ impl ReceiptTable {
     }
 
     fn insert(&mut self, writer: WriterId, slot: Slot) {
+        debug_assert!(self.last_key() < Some(slot.key), "receipts are ordered by key");
         self.index.insert((writer.0 as u64, slot.key));
         self.bytes += slot.cost();
         self.digest = self.digest.wrapping_add(slot.digest());
@@ -302,6 +303,7 @@ impl ReceiptTable {
         self.bytes -= slot.cost();
         self.digest = self.digest.wrapping_sub(slot.digest());
         slot.row = Box::default();
+        debug_assert_eq!(self.index.is_empty(), self.bytes == 0, "the byte count follows the receipts");
     }
 
     fn drop_leading_gaps(&mut self) {

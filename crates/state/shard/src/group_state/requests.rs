@@ -76,6 +76,8 @@ impl RequestTable {
     }
 
     pub(crate) fn record(&mut self, log_index: u64, now: Timestamp, id: RequestId, issued: Timestamp, outcome: &[u8]) {
+        debug_assert!(!self.found.contains_key(&id), "a request is applied at most once (I12)");
+        debug_assert!(issued > self.floor, "a request that may have been evicted is not applied (I12)");
         if self.current.is_empty() {
             self.current.push(REQUESTS_ROW_VERSION);
             self.current.timestamp(now);
@@ -108,6 +110,8 @@ impl RequestTable {
             self.forget(&row);
         }
 
+        debug_assert_eq!(self.rows.is_empty(), self.rows_bytes == 0, "the byte count follows the rows");
+        debug_assert_eq!(self.rows.is_empty(), self.found.is_empty(), "the index follows the rows");
         if self.kept_from - self.deleted_to >= DELETE_SPAN {
             let from = RowKey::Requests(self.deleted_to);
             let to = RowKey::Requests(self.kept_from);

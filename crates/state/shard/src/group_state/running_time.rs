@@ -214,6 +214,7 @@ impl GroupState {
                 stream.trim_floor = horizon;
                 effects.put_row(RowKey::Stream(stream.uid).encode(), stream.encode());
             }
+            debug_assert!(stream.visible_from(time) >= horizon, "expired records stay expired (I11)");
         }
         self.trim_clock = time;
         effects.put_row(RowKey::RunningTime.encode(), self.running.encode());

@@ -78,7 +78,9 @@ impl GroupState {
 
         let end = Counter::new(self.generation, self.applied, 0);
         self.buckets.close_if(end, effects, |open| outlived.contains(&open.bucket.id) || has_garbage(&open.bucket));
-        self.buckets.drop_indexed_except(&live, effects)
+        let dropped = self.buckets.drop_indexed_except(&live, effects);
+        debug_assert!(live.keys().all(|id| self.buckets.get(*id).is_some()), "a bucket outlives its extents (I2)");
+        dropped
     }
 
     /// Like [`trim`](Self::trim), but no extent waits for a bucket whose newest record is after the trim clock.

@@ -116,6 +116,7 @@ impl GroupState {
             let row = shard.tier.as_mut().expect("the extents are uploaded");
             // Unlike expiry, this leaves `trimmed` alone, because no record is lost.
             for extent in shard.extents.drain(..count) {
+                debug_assert!(extent.last < counter_after(row.uploaded), "only uploaded records leave the disk (I1)");
                 row.released = Some(RecordMark { counter: extent.last, arrival: extent.arrival });
                 effects.delete_extent(no, extent.bucket);
             }
