@@ -133,6 +133,7 @@ impl SharedState {
     /// Call after the store holds everything below `latest`. Wakes the readers that wait for `changes`.
     pub fn publish(&self, latest: Counter, changes: Changes) {
         let before = self.published();
+        debug_assert!(latest >= before, "the published counter never falls (I5)");
         self.published.store(latest.bits(), Ordering::Release);
         self.waiters.wake(changes, before);
     }

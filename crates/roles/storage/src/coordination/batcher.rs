@@ -140,6 +140,7 @@ impl Batches {
         let mut batch = Vec::new();
         let mut claims = Vec::new();
         if self.phase == Phase::Draining || self.cheap.is_empty() {
+            debug_assert_eq!(self.in_flight.rounds(), 0, "an expensive entry is in flight alone");
             self.phase = Phase::Expensive;
             self.in_flight.begin(0);
             return (Vec::from_iter(self.expensive.take()), claims);
@@ -147,6 +148,7 @@ impl Batches {
 
         while let Some(waiting) = self.cheap.pop_front_if(|_| self.unapplied.has_space()) {
             self.cheap_bytes -= waiting.request.len();
+            debug_assert!(!self.cheap.is_empty() || self.cheap_bytes == 0, "the byte count follows the queue");
             if !waiting.reply.is_closed()
                 && let Some(claim) = self.unapplied.claim(state, &waiting.request)
             {

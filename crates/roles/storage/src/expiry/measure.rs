@@ -51,6 +51,7 @@ pub(super) fn measure(readings: &Readings) -> Option<RunningTick> {
     let elapsed = readings.longest_lap();
     let reached = if is_first { readings.proven_time()? } else { readings.time_reached(elapsed) };
     let advance = Duration::from_millis(reached.millis_since(trim_clock));
+    debug_assert!(is_first || advance <= elapsed, "records age by at most the running time (I11)");
 
     Some(RunningTick {
         now: agreed.map_or(reached.max(trim_clock), |agreed| agreed.now),

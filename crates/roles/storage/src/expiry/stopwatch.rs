@@ -92,6 +92,7 @@ impl Stopwatch {
     /// Starts the lap of this replica's own tick at its measurement, so that the time of its commit counts too.
     pub fn backdate(&self, ticks: u64, since: Monotonic) {
         if let Some(lap) = self.lap.lock().as_mut().filter(|lap| lap.ticks == ticks) {
+            debug_assert!(since <= lap.since, "a tick is measured before it is applied");
             lap.since = since;
             lap.is_exact = true;
         }

@@ -237,6 +237,7 @@ pub(crate) fn pack<'a>(host: &HostedGroup, puts: impl Iterator<Item = &'a Admitt
     };
 
     for put in puts {
+        debug_assert!(!put.may_be_written.load(Ordering::Relaxed), "an admission pays for one proposal (I8)");
         put.may_be_written.store(true, Ordering::Relaxed);
         let request = &put.request;
         let issued = match put.attempt {

@@ -141,7 +141,13 @@ fn enqueue(host: &Arc<HostedGroup>, put: QueuedPut) -> Option<(InFlightSlot, Vec
 }
 
 fn start_due_batch(host: &Arc<HostedGroup>, mut state: MutexGuard<'_, State>) {
-    let Some(batch) = state.due_batch() else { return };
+    let Some(batch) = state.due_batch() else {
+        debug_assert!(
+            state.waiting.is_empty() || state.in_flight.rounds() > 0,
+            "puts wait only for an entry in flight"
+        );
+        return;
+    };
     state.in_flight.begin(batch.len());
     drop(state);
     InFlightSlot { host: Arc::clone(host), puts: batch.len() }.spawn_writer(batch);
@@ -259,6 +265,7 @@ impl State {
     fn pop(&mut self) -> Option<QueuedPut> {
         let put = self.waiting.pop_front()?;
         self.waiting_bytes -= put.bytes;
+        debug_assert!(!self.waiting.is_empty() || self.waiting_bytes == 0, "the byte count follows the queue");
         Some(put)
     }
 }

@@ -143,6 +143,8 @@ fn into_reply(
     now: Timestamp,
 ) -> Result<ReadReply, NodeError> {
     let records = found.records.finish();
+    debug_assert!(records.last().is_none_or(|last| last.counter < published), "only published records are read (I5)");
+    debug_assert!(records.last().is_none_or(|last| last.counter >= request.from), "a read never moves back (I5)");
     let next = records.last().map_or(found.passed, |record| record.counter.next()).max(request.from);
 
     match found.stopped {
