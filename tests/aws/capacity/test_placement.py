@@ -1,7 +1,9 @@
 """A stream whose limits fit easily in one replication group stays in one. A larger one has one per node."""
 
+from collections import Counter
+
 from cluster import wait_until
-from data_commands import Commands
+from data_commands import Commands, numbered
 
 
 def _group_count(anabranch, stream):
@@ -32,7 +34,7 @@ def a_small_stream_has_one_group_until_the_limits_are_off(start_node):
 def a_cluster_spreads_a_small_stream_when_it_outgrows_its_group(start_cluster):
     cluster = start_cluster()
     with Commands(cluster.nodes[2].api) as anabranch:
-        anabranch.output("stream", "create", "s", "--shards", 7)
+        anabranch.output("stream", "create", "s", "--shards", 31)
         assert _group_count(anabranch, "s") == 1
         anabranch.output("stream", "split", "s", 0)
         assert _group_count(anabranch, "s") == 1
@@ -40,11 +42,22 @@ def a_cluster_spreads_a_small_stream_when_it_outgrows_its_group(start_cluster):
         assert _group_count(anabranch, "s") == 3
 
 
+def a_longer_retention_divides_a_stream_without_a_reshard(start_cluster):
+    cluster = start_cluster()
+    with Commands(cluster.nodes[2].api) as anabranch:
+        anabranch.output("stream", "create", "s", "--shards", 16)
+        anabranch.output("put", "s", stdin=numbered(range(200)))
+        assert _group_count(anabranch, "s") == 1
+        anabranch.output("stream", "retention", "s", "7d")
+        wait_until(lambda: sorted(Counter(cluster.shard_groups("s").values()).values()) == [8, 8], "two halves")
+        assert sorted(anabranch.output("tail", "s", "--exit-at-end").split()) == sorted(numbered(range(200)).split())
+
+
 def each_node_leads_one_group_of_a_large_stream_even_without_traffic(start_cluster):
     cluster = start_cluster()
     with Commands(cluster.nodes[2].api) as anabranch:
         for stream in ("a", "b"):
-            anabranch.output("stream", "create", stream, "--shards", 24)
+            anabranch.output("stream", "create", stream, "--shards", 36)
             assert _group_count(anabranch, stream) == 3
 
     def is_spread():

@@ -167,7 +167,7 @@ impl Plan {
             first_level: if seed % 11 < 2 { EXTENTS_LEVEL - 1 } else { FEATURE_LEVEL },
             deletes_streams: seed % 13 < 4,
             reports_limits,
-            // With limits, a stream should start near the size at which it leaves its group.
+            // With limits, a stream should start near the size at which it stops being small.
             shards: rng.random_range(1..=6) + if reports_limits { 3 } else { 0 },
             reshards: seed.is_multiple_of(2),
             reshards_within: Duration::from_millis(500 + seed / 2 % 16 * 250),

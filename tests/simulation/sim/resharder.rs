@@ -15,7 +15,7 @@ use std::time::Duration;
 
 /// With this many open shards, the client only merges.
 const OPEN_MAX: usize = 8;
-/// The same with shard limits, so that the stream can outgrow one group.
+/// The same with shard limits, so that a small stream can become a medium one.
 const LIMITED_OPEN_MAX: usize = 11;
 const PAUSE: Duration = Duration::from_millis(100);
 

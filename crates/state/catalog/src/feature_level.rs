@@ -2,7 +2,7 @@
 
 /// The highest feature level that this build supports. Level 1 is a single node. The constants below describe the
 /// others.
-pub const FEATURE_LEVEL: u16 = 28;
+pub const FEATURE_LEVEL: u16 = 29;
 
 /// The remedy in every error about a feature above the cluster's level.
 pub const UPGRADE_ADVICE: &str = "upgrade all nodes, then run `anabranch upgrade finish`";
@@ -150,3 +150,8 @@ pub const ZSTANDARD_BLOCKS_LEVEL: u16 = 28;
 
 /// A record expires only if its group's running time also exceeds the retention.
 pub const RUNNING_TIME_LEVEL: u16 = 28;
+
+/// A stream of up to 32 shards can start in one data group.
+pub(crate) const MEDIUM_STREAMS_LEVEL: u16 = 29;
+/// A record can be compressed before it is encrypted.
+pub const COMPRESSED_ENCRYPTION_LEVEL: u16 = 29;

@@ -15,6 +15,7 @@ mod leader_balancer;
 mod leaders;
 mod metadata_group;
 mod new_group;
+mod one_group;
 mod rebalance;
 mod repair;
 mod replicas;
@@ -199,6 +200,11 @@ pub fn members_needed(map: &ShardMap, options: &PlacementOptions, group: &Group)
 /// Whether every node has announced the level of group splits, so that the cluster has it or is about to.
 fn has_splits(map: &ShardMap) -> bool {
     map.nodes().all(|node| node.feature_level >= SPLITS_LEVEL)
+}
+
+/// The feature level that every node has reported.
+fn lowest_level(map: &ShardMap) -> u16 {
+    map.nodes().map(|node| node.feature_level).min().unwrap_or(0)
 }
 
 /// Whether the voters that need `role` stay on `node`.

@@ -1,8 +1,8 @@
 //! Divides the shards of a group into two halves of similar bytes and traffic.
 
-use super::shards::fits_one_group;
+use super::one_group::stays_in_one_group;
 use super::usage::{GroupUsage, ShardUsage, Usage};
-use super::{PlacementOptions, group_size};
+use super::{PlacementOptions, group_size, lowest_level};
 use crate::cluster::roles::NodeRole;
 use crate::shard_map::ShardMap;
 use crate::stream::StreamStatus;
@@ -54,8 +54,9 @@ pub(super) struct Cut {
 impl Cut {
     /// The cut that the planner would choose.
     ///
-    /// A small stream is divided only if it dominates the group, and only if there are more nodes than replicas. Until
-    /// then every node stores each of its records anyway. A group that is too large to move uses [`Cut::forced`].
+    /// A small or medium stream is divided only if it dominates the group, and only if there are more nodes than
+    /// replicas. Until then every node stores each of its records anyway. A group that is too large to move uses
+    /// [`Cut::forced`].
     pub fn new(map: &ShardMap, group: GroupId, shards: &[ShardUsage]) -> Cut {
         let replicas = group_size(PlacementOptions::default().replication_factor);
         let has_spare_nodes = map.active_nodes(NodeRole::Storage).count() > replicas;
@@ -82,10 +83,11 @@ impl Cut {
         let mut cut = Cut { staying: Part::default(), leaving: Part::default() };
         let mut parts = Vec::new();
         let candidates = BTreeMap::from([(group, 0)]);
+        let level = lowest_level(map);
         for own in shards.chunk_by(|one, other| one.stream == other.stream) {
             let Some(stream) = map.stream(own[0].stream) else { continue };
             let row = &stream.stream;
-            let is_small = fits_one_group(map, &candidates, stream.open_count(), row.retention, row.limits);
+            let is_small = stays_in_one_group(map, level, &candidates, stream, stream.open_count());
             let part = Part::of(own);
             if row.status != StreamStatus::Active || map.is_reserved(row.account, &row.name) {
                 cut.staying.absorb(part);
@@ -95,6 +97,7 @@ impl Cut {
                 parts.extend(own.chunks(1).map(Part::of));
             }
         }
+
         let whole = Part::of(shards);
         parts.sort_by_cached_key(|part| Reverse(part.overlap(part, &whole)));
         for part in parts {

@@ -4,7 +4,8 @@
 //! one of each other, and none of them is much more crowded than an unused group. Leaders only break ties, because they
 //! change and are cheaper to move than shards.
 
-use super::shards::{MEMBERS_COUNTED, SHARDS_PER_GROUP, fits_one_group, groups_by_capacity, groups_wanted};
+use super::one_group::stays_in_one_group;
+use super::shards::{MEMBERS_COUNTED, SHARDS_PER_GROUP, groups_by_capacity, groups_wanted};
 use crate::cluster::group::Group;
 use crate::shard_map::ShardMap;
 use crate::stream::StreamMap;
@@ -31,19 +32,23 @@ pub fn rebalance_moves(
     for shard in stream.open_shards() {
         placed.entry(shard.group).or_default().push(shard);
     }
+
     let count = |group: GroupId| placed.get(&group).map_or(0, Vec::len);
     let mut chosen = choose_groups(map, level, stream, &placed, responsive, leaders);
     // The fullest groups get the larger shares, which saves moves.
     chosen.sort_by_key(|group| (Reverse(count(*group)), *group));
-    let (open, groups) = (stream.open_shards().len(), chosen.len());
+    let open = stream.open_shards().len();
+    let groups = chosen.len();
     let share = |nth: usize| open / groups + usize::from(nth < open % groups);
     let shares: BTreeMap<GroupId, usize> = chosen.iter().enumerate().map(|(nth, group)| (*group, share(nth))).collect();
+
     let mut surplus: Vec<&Shard> = Vec::new();
     for (group, shards) in &placed {
         let excess = shards.len().saturating_sub(shares.get(group).copied().unwrap_or(0));
         surplus.extend(shards.iter().copied().filter(|shard| is_splittable(shard.range)).take(excess));
     }
     surplus.sort_by_key(|shard| shard.id);
+
     let vacancies =
         shares.iter().flat_map(|(group, share)| iter::repeat_n(*group, share.saturating_sub(count(*group))));
     surplus.into_iter().zip(vacancies).map(|(shard, group)| ShardMove { shard: shard.id, group }).collect()
@@ -66,6 +71,7 @@ fn choose_groups(
     let strongest = map.data_groups().filter_map(strength).max();
     let is_candidate =
         |group: &&Group| placed.contains_key(&group.id) || (strongest.is_some() && strength(group) == strongest);
+
     // Each candidate, with the open shards that other streams have in it.
     let mut candidates: BTreeMap<GroupId, u32> =
         map.data_groups().filter(is_candidate).map(|group| (group.id, 0)).collect();
@@ -76,8 +82,9 @@ fn choose_groups(
     for shard in others.flat_map(|other| other.open_after_round()) {
         candidates.entry(shard.group).and_modify(|open| *open += 1);
     }
+
     let count = stream.open_count();
-    let wanted = if fits_one_group(map, &candidates, count, stream.stream.retention, stream.stream.limits) {
+    let wanted = if stays_in_one_group(map, level, &candidates, stream, count) {
         1
     } else {
         let of_new_stream = groups_by_capacity(map, level, &candidates, count, stream.stream.limits)
@@ -85,6 +92,7 @@ fn choose_groups(
         // Fewer groups would undo the splits that the stream's load has caused.
         of_new_stream.max(placed.len()).min(stream.open_shards().len())
     };
+
     let mut chosen: Vec<GroupId> = Vec::new();
     let mut led: BTreeMap<NodeId, usize> = BTreeMap::new();
     while chosen.len() < wanted {

@@ -1,5 +1,6 @@
 //! Assigns new shards to groups. An assignment is stored and never recomputed (D11).
 
+use super::one_group::{Demand, stays_in_one_group};
 use crate::catalog::Catalog;
 use crate::cluster::group::{Group, Replica};
 use crate::cluster::node::NodeState;
@@ -11,12 +12,6 @@ use anabranch_types::{GroupId, NodeId, ShardId, ShardLimits, StreamLimits, Strea
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::time::Duration;
-
-/// The most shards whose limits fit easily in one group. They are about a tenth of [`FULL_SHARDS_PER_GROUP`].
-const ONE_GROUP_SHARDS_MAX: u32 = 8;
-/// The longest retention of a stream that is kept in one group. Eight full shards then store 4.6 TiB on each of its
-/// nodes.
-const ONE_GROUP_RETENTION_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// The full shards that one group carries with their readers. Source: docs/internals/adr/0007-membership.md.
 const FULL_SHARDS_PER_GROUP: u32 = 96;
@@ -30,11 +25,14 @@ pub(super) const MEMBERS_COUNTED: usize = 3;
 /// Assigns the `count` shards of a new stream.
 pub(crate) fn place_stream(catalog: &Catalog, count: u32, retention: Duration, limits: StreamLimits) -> Vec<GroupId> {
     let candidates = candidates(catalog);
-    let wanted = if catalog.feature_level() < FEW_GROUPS_LEVEL {
+    let level = catalog.feature_level();
+    let demand = Demand { shards: count, retention, limits };
+
+    let wanted = if level < FEW_GROUPS_LEVEL {
         candidates.len()
-    } else if fits_one_group(&catalog.map, &candidates, count, retention, limits) {
+    } else if demand.starts_in_one_group(&catalog.map, level, &candidates) {
         1
-    } else if let Some(wanted) = groups_by_capacity(&catalog.map, catalog.feature_level(), &candidates, count, limits) {
+    } else if let Some(wanted) = groups_by_capacity(&catalog.map, level, &candidates, count, limits) {
         return spread_evenly(&catalog.map, candidates, &[], wanted, count);
     } else {
         groups_wanted(&catalog.map, &candidates, count)
@@ -57,12 +55,15 @@ pub(crate) fn place_children(
             *open = open.checked_sub(1).expect("counted when the shard opened");
         }
     }
+
     let staying: Vec<GroupId> =
         stream.open_shards().filter(|shard| !is_parent(shard)).map(|shard| shard.group).collect();
     let after = u32::try_from(staying.len()).expect("shard ids have 31 bits") + count;
     // A scaling passes through higher counts than its target.
     let target = stream.scaling().map_or(after, |scaling| scaling.target);
-    if fits_one_group(&catalog.map, &candidates, target, stream.stream.retention, stream.stream.limits) {
+
+    let level = catalog.feature_level();
+    if stays_in_one_group(&catalog.map, level, &candidates, stream, target) {
         let own = |group: GroupId| staying.iter().filter(|own| **own == group).count();
         let rank = |(group, open): (&GroupId, &u32)| {
             (Reverse(own(*group)), catalog.map.busy_groups().contains(group), *open, *group)
@@ -70,10 +71,10 @@ pub(crate) fn place_children(
         let (.., group) = candidates.iter().map(rank).min().expect("a bootstrapped cluster has a data group");
         return vec![group; count as usize];
     }
-    let level = catalog.feature_level();
     if let Some(wanted) = groups_by_capacity(&catalog.map, level, &candidates, target, stream.stream.limits) {
         return spread_evenly(&catalog.map, candidates, &staying, wanted, count);
     }
+
     let wanted = groups_wanted(&catalog.map, &candidates, after);
     let used: BTreeSet<GroupId> = staying.into_iter().filter(|group| candidates.contains_key(group)).collect();
     let mut usable: BTreeMap<GroupId, u32> = used.iter().map(|group| (*group, candidates[group])).collect();
@@ -108,25 +109,11 @@ fn strength(catalog: &Catalog, group: &Group) -> (bool, bool, usize, bool, bool)
     (map.is_available(group.id), has_majority, members.min(MEMBERS_COUNTED), has_no_drops, !map.is_aged(group.id))
 }
 
-/// Whether one group easily carries a stream of `count` shards at their limits. Its puts then share entries, and none
-/// waits for the slowest of several groups.
-pub(super) fn fits_one_group(
-    map: &ShardMap,
-    candidates: &BTreeMap<GroupId, u32>,
-    count: u32,
-    retention: Duration,
-    limits: StreamLimits,
-) -> bool {
-    count <= ONE_GROUP_SHARDS_MAX
-        && retention <= ONE_GROUP_RETENTION_MAX
-        && is_limited_to(map, candidates, count, limits, ONE_GROUP_SHARDS_MAX)
-}
-
 /// Whether `count` shards with `limits` can move no more than `full_shards` with the default limits.
 ///
 /// The default limits depend on a group's leader, so every node that could lead must have reported that it enforces
 /// them. None has below [`crate::feature_level::NODE_LIMITS_LEVEL`].
-fn is_limited_to(
+pub(super) fn is_limited_to(
     map: &ShardMap,
     candidates: &BTreeMap<GroupId, u32>,
     count: u32,
@@ -193,7 +180,7 @@ pub(super) fn large_stream_by_group(map: &ShardMap) -> BTreeMap<GroupId, StreamU
     largest
 }
 
-fn nodes_of(map: &ShardMap, candidates: &BTreeMap<GroupId, u32>) -> BTreeSet<NodeId> {
+pub(super) fn nodes_of(map: &ShardMap, candidates: &BTreeMap<GroupId, u32>) -> BTreeSet<NodeId> {
     let groups = candidates.keys().filter_map(|group| map.group(*group));
     groups.flat_map(|group| group.members().map(|member| member.node)).collect()
 }

@@ -1,10 +1,11 @@
 //! Chooses the groups to split. Groups never merge, so every reason has a limit on the number of groups.
 
 use super::cut::Cut;
-use super::has_splits;
 use super::leaders::overloaded_groups;
+use super::one_group::outgrown_groups;
 use super::survey::Survey;
 use super::usage::{GroupUsage, SHED_PERCENT};
+use super::{has_splits, lowest_level};
 use crate::cluster::group::Group;
 use crate::cluster::roles::NodeRole;
 use anabranch_types::{GroupId, NodeId};
@@ -34,6 +35,7 @@ impl<'a> Survey<'a> {
         let total = self.usage.total_weight();
         let capacities = self.free_nodes(NodeRole::Storage).filter_map(|node| self.usage.capacities.get(&node.id));
         let bytes_max = capacities.fold(GROUP_BYTES_MAX, |most, disk| most.min(disk / GROUPS_PER_DISK_MIN));
+
         let mut count = self.groups_after_splits();
         let wanted = self.groups_wanted();
         let mut chosen = Vec::new();
@@ -47,6 +49,7 @@ impl<'a> Survey<'a> {
             let fills = count < wanted && heaviest.is_none_or(|most| self.heaviness(group) * 4 >= most);
             let is_too_large = self.usage.of(group.id).bytes > bytes_max.max(self.options.thresholds.bytes)
                 && Cut::forced(self.map, group.id, self.usage.shards_of(group.id)).halves(BYTES);
+
             if is_too_large
                 || (fills || stands_out(BYTES)) && self.can_halve(group, BYTES)
                 || (fills || stands_out(TRAFFIC)) && self.can_halve(group, TRAFFIC)
@@ -66,13 +69,27 @@ impl<'a> Survey<'a> {
         if self.free_nodes(NodeRole::Storage).count() < nodes {
             return Vec::new();
         }
+
         let overloaded = overloaded_groups(self.map, leaders, &self.diagnosis.dead_nodes, self.usage, led_percent);
         let mut relieved = BTreeSet::new();
         let mut groups = self.heaviest_first();
         groups.retain(|group| {
             overloaded.get(&group.id).is_some_and(|node| self.can_halve(group, TRAFFIC) && relieved.insert(*node))
         });
-        groups.truncate((nodes * BALANCED_GROUPS_PER_NODE_MAX).saturating_sub(self.groups_after_splits()));
+        groups.truncate(self.balancing_splits_left());
+        groups
+    }
+
+    /// The groups to split because a stream's retention has risen. It is cheapest before their records accumulate.
+    pub fn outgrown_groups(&self) -> Vec<&'a Group> {
+        let outgrown = outgrown_groups(self.map, lowest_level(self.map));
+        if outgrown.is_empty() {
+            return Vec::new();
+        }
+
+        let mut groups = self.heaviest_first();
+        groups.retain(|group| outgrown.contains(&group.id));
+        groups.truncate(self.balancing_splits_left());
         groups
     }
 
@@ -83,6 +100,10 @@ impl<'a> Survey<'a> {
             load.replicas < u64::from(REPLICAS_PER_NODE_MAX)
                 && !self.usage.fills(member.node, load.bytes + self.usage.of(group.id).bytes, SHED_PERCENT)
         })
+    }
+
+    fn balancing_splits_left(&self) -> usize {
+        (self.storage_nodes().count() * BALANCED_GROUPS_PER_NODE_MAX).saturating_sub(self.groups_after_splits())
     }
 
     fn groups_after_splits(&self) -> usize {

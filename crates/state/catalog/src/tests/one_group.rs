@@ -93,9 +93,23 @@ impl World {
 }
 
 #[test]
-fn a_stream_of_up_to_eight_shards_gets_one_group() {
+fn a_stream_of_up_to_32_shards_gets_one_group_from_its_level() {
+    for (level, expected) in [(28, [1, 1, 3, 3, 3]), (29, [1, 1, 1, 1, 3])] {
+        let mut world = World::limited_at(level);
+        assert_eq!([1, 8, 9, 32, 33].map(|shards| world.groups_of_new_stream(shards)), expected);
+    }
+}
+
+#[test]
+fn a_medium_stream_spreads_at_once_if_its_group_could_not_split_later() {
     let mut world = World::limited();
-    assert_eq!([1, 4, 8, 9].map(|shards| world.groups_of_new_stream(shards)), [1, 1, 1, 3]);
+    for known in 6..25 {
+        assert_eq!(world.groups_of_new_stream(16), 1);
+        world.apply(CreateGroup { node: NodeId(1), known }).expect("an active node");
+        world.joined(known + 1, 2);
+        world.joined(known + 1, 3);
+    }
+    assert_eq!([8, 16].map(|shards| world.groups_of_new_stream(shards)), [1, 3]);
 }
 
 #[test]
@@ -114,15 +128,15 @@ fn a_stream_gets_equal_parts_however_full_its_groups_are() {
     let mut world = World::limited();
     world.active("large", 90, START);
     world.active("small", 8, START);
-    world.active("s", 12, START);
-    assert_eq!(world.open_by_group(), [30, 30, 30, 12, 4, 4]);
+    world.active("s", 36, START);
+    assert_eq!(world.open_by_group(), [30, 30, 30, 20, 12, 12]);
 }
 
 #[test]
 fn a_rebalance_adds_groups_for_raised_limits_and_removes_none() {
     let mut world = World::limited();
     let uid = world.active("s", 24, START);
-    for (request, (limits, groups)) in (1..).zip([(writing_mib(1), 3), (writing_mib(2), 6), (StreamLimits::Default, 6)])
+    for (request, (limits, groups)) in (1..).zip([(writing_mib(1), 1), (writing_mib(2), 6), (StreamLimits::Default, 6)])
     {
         world.apply(SetStreamLimits { uid, limits, request: RequestId(request) }).expect("an active stream");
         world.rebalance(uid);
@@ -133,7 +147,8 @@ fn a_rebalance_adds_groups_for_raised_limits_and_removes_none() {
 #[test]
 fn a_scaling_adds_groups_only_if_its_target_needs_them() {
     let full = THREE_FULL_GROUPS;
-    for (shards, target, groups) in [(8, 16, 3), (24, 36, 3), (full, full / 4 * 3, 3), (full / 3 * 2, full / 3 * 4, 6)]
+    for (shards, target, groups) in
+        [(8, 16, 1), (48, 24, 3), (24, 36, 3), (full, full / 4 * 3, 3), (full / 3 * 2, full / 3 * 4, 6)]
     {
         let mut world = World::limited();
         let uid = world.active("s", shards, START);
@@ -161,7 +176,7 @@ fn a_stream_spreads_if_a_node_that_could_lead_it_has_no_limits() {
 #[test]
 fn children_leave_the_group_when_the_stream_outgrows_it() {
     let mut world = World::limited();
-    let uid = world.active("s", 7, START);
+    let uid = world.active("s", 31, START);
     for (parent, groups) in [(0, 1), (1, 3)] {
         let middle = HashKey(world.stream(uid).shard(ShardId(parent)).expect("a shard").range.start().0 + 100);
         world.begin(uid, parent.into(), &[split(parent, middle)], at(1)).expect("an open shard");
@@ -169,7 +184,7 @@ fn children_leave_the_group_when_the_stream_outgrows_it() {
         world.commit(uid, at(1)).expect("sealed");
         assert_eq!(world.groups_of(uid).len(), groups);
     }
-    assert_eq!(world.rebalance(uid), 4, "three shards in each group");
+    assert_eq!(world.rebalance(uid), 20, "eleven shards in each group");
 }
 
 #[test]
@@ -196,10 +211,10 @@ fn a_rebalance_follows_the_limits_of_the_stream() {
 }
 
 #[test]
-fn a_rebalance_spreads_a_stream_that_keeps_more_than_a_week() {
-    let mut world = World::limited();
-    let uid = world.active("s", 6, START);
-    for (days, groups) in [(7, 1), (8, 3)] {
+fn a_rebalance_spreads_a_stream_whose_retention_exceeds_the_bound_on_its_disk() {
+    for (shards, days, groups) in [(6, 7, 1), (6, 8, 3), (14, 4, 1), (15, 4, 3), (28, 2, 1), (29, 2, 3)] {
+        let mut world = World::limited();
+        let uid = world.active("s", shards, START);
         let (direction, request) = (RetentionDirection::Increase, RequestId(days.into()));
         world.apply(SetRetention { uid, retention: DAY * days, direction, request }).expect("longer");
         let change = world.stream(uid).stream.retention_changes.last;
@@ -260,15 +275,15 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 48, rng_seed: prop::test_runner::RngSeed::Fixed(38), ..ProptestConfig::default() })]
 
     #[test]
-    fn a_scaling_is_placed_by_its_target(shards in 1..=8u32, target in 1..=16u32, others in 1..30u32, steps_max in 1..9usize) {
+    fn a_scaling_is_placed_by_its_target(shards in 1..=32u32, target in 1..=64u32, others in 1..30u32, steps_max in 1..9usize) {
         let target = target.clamp(shards.div_ceil(2), 2 * shards);
         prop_assume!(target != shards);
         let mut world = World::limited();
         let uid = world.active("s", shards, START);
         world.active("others", others, START);
         let (count, request) = (NonZeroU32::new(target).expect("from 1"), RequestId(1));
-        world.apply(UpdateShardCount { uid, target: count, now: at(1), shard_limit: 100, request }).expect("in range");
+        world.apply(UpdateShardCount { uid, target: count, now: at(1), shard_limit: 1_000, request }).expect("in range");
         world.finish_scaling(uid, steps_max);
-        prop_assert_eq!(world.groups_of(uid).len() == 1, target <= 8, "{:?}", world.groups_of(uid));
+        prop_assert_eq!(world.groups_of(uid).len() == 1, target <= 32, "{:?}", world.groups_of(uid));
     }
 }

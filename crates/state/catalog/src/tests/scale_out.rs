@@ -217,6 +217,32 @@ fn a_new_stream_on_six_nodes_gets_six_groups_and_loads_the_nodes_evenly() {
 }
 
 #[test]
+fn a_full_medium_stream_stays_whole_on_three_nodes_and_spreads_to_six() {
+    let mut model = Model::new(3, 3, 1);
+    let uid = model.stream(32, times(4));
+    model.settle();
+    assert_eq!(groups_of(&model, uid), 1);
+
+    model.grow(6);
+    assert!(model.led() <= 1.3 && model.held(|group| group.bytes) <= 1.3, "{:?}", model.groups());
+}
+
+#[test]
+fn a_medium_stream_is_divided_when_its_retention_outgrows_its_group() {
+    for (shards, days, groups) in [(16, 3, 1), (16, 7, 2), (32, 3, 2), (32, 7, 4), (32, 365, 4), (8, 365, 1)] {
+        let mut model = Model::new(3, 3, 1);
+        let uid = model.stream(shards, GroupUsage::default());
+        let retention = std::time::Duration::from_secs(days * 24 * 3600);
+        model.apply(SetRetention { uid, retention, direction: RetentionDirection::Increase, request: RequestId(1) });
+        let change = model.map().stream(uid).unwrap().stream.retention_changes.last;
+        model.apply(FinishRetention { uid, change });
+
+        model.settle();
+        assert_eq!(groups_of(&model, uid), groups, "{shards} shards for {days} days");
+    }
+}
+
+#[test]
 fn one_hot_shard_causes_no_split() {
     let mut model = Model::new(6, 0, 1);
     model.stream(1, times(100));
