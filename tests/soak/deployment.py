@@ -94,7 +94,7 @@ class Deployment:
         member = Member(command, data, log, peers[number - 1], Place(data.name, data))
         return Endpoint(member, f"https://{settings['tls_listen']}")
 
-    def _environment(self) -> dict[str, str]:
+    def environment(self) -> dict[str, str]:
         return node.clean_environment() | {
             "ANABRANCH_ENDPOINT": ",".join(endpoint.api for endpoint in self.endpoints.nodes.values()),
             "AWS_ACCESS_KEY_ID": clients.ACCESS_KEY,
@@ -103,13 +103,13 @@ class Deployment:
 
     def run(self, *words: object) -> str:
         """The output of a command, which must succeed."""
-        return programs.run(self.binary, *words, env=self._environment()).stdout
+        return programs.run(self.binary, *words, env=self.environment()).stdout
 
     def json(self, *words: object) -> Any:
         return json.loads(self.run(*words, "--output", "json"))
 
     def spawn(self, *words: object, **streams: Any) -> subprocess.Popen[bytes]:
-        return subprocess.Popen([self.binary, *map(str, words)], env=self._environment(), **streams)
+        return subprocess.Popen([self.binary, *map(str, words)], env=self.environment(), **streams)
 
     def restart(self, member: Member, binary: str) -> None:
         member.stop()

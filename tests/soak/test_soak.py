@@ -21,6 +21,7 @@ import workload
 from chaos import SEED
 from data_commands import Commands
 from deployment import Backups, Deployment, Endpoint, Endpoints, FrozenConsumer
+from slow_worker import SlowWorker
 from workload import EVENTS, JOBS, Workload
 
 MINUTES = float(os.environ.get("SOAK_MINUTES", "120"))
@@ -58,6 +59,7 @@ class _Soak(contextlib.ExitStack):
         self.callback(self.backups.kill)
         self.frozen = FrozenConsumer(self.deployment, EVENTS)
         self.callback(self.frozen.kill)
+        self.worker = None
         self.levels = levels.Levels(self.deployment, self.backups, cluster.directory / "levels.csv")
         self.began = self.printed = time.monotonic()
         self.workload.start()
@@ -78,6 +80,7 @@ class _Soak(contextlib.ExitStack):
             backups, lag = self.backups.count(), self.workload.lag_seconds()
             assert lag < LAG_SECONDS_MAX, f"a reader has not reached its tip for {lag:.0f} s"
             assert self.backups.age_seconds() < LAG_SECONDS_MAX, f"the backup has stalled: see {self.backups.log.name}"
+            assert not self.worker or self.worker.idle_seconds() < LAG_SECONDS_MAX, "the worker has stalled"
             held = self.levels.sample(self.elapsed() / 60)
             if time.monotonic() > self.printed + PRINT_EVERY_SECONDS:
                 self.print_progress(backups, held)
@@ -97,7 +100,11 @@ class _Soak(contextlib.ExitStack):
         )
 
     def upgrade(self):
-        self.watch(ON_THE_RELEASE * SECONDS)
+        self.watch(ON_THE_RELEASE * SECONDS / 2)
+        # It starts behind a backlog.
+        self.worker = SlowWorker(self.deployment, EVENTS)
+        self.callback(self.worker.kill)
+        self.watch(ON_THE_RELEASE * SECONDS / 2)
         self.backups.wait_for_new()
         for member in self.deployment.members:
             self.levels.check_peaks()
@@ -179,6 +186,9 @@ class _Soak(contextlib.ExitStack):
     def check_events(self):
         self.check_history(EVENTS)
 
+    def check_worker(self):
+        self.worker.check(self.cluster.directory / f"{EVENTS}.jsonl")
+
     def check_jobs(self):
         self.check_history(JOBS)
 
@@ -209,7 +219,8 @@ def an_upgraded_cluster_keeps_every_record_and_levels_off(make_cluster):
         # A run is expensive, so one failure must not hide the others.
         failed = []
         reads = soak.workload.finish, soak.read_the_cluster, soak.read_the_last_backup
-        for step in *reads, soak.check_events, soak.check_jobs, soak.check_features, soak.check_levels:
+        checks = soak.check_events, soak.check_worker, soak.check_jobs, soak.check_features, soak.check_levels
+        for step in *reads, *checks:
             soak.report(step.__name__.replace("_", " "))
             try:
                 step()
