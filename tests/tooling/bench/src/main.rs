@@ -3,6 +3,7 @@
 //! ```text
 //! events             --events FILE --count N        write N JSON events to a file
 //! stream             --shards N                     create a stream and wait until it is active
+//!                    [--encrypted true]             with the key alias/aws/kinesis
 //! put                --records N                    PutRecords, or PutRecord if N is 1
 //!                    [--idle-stream S --idle-subscribers N]    also subscribe to N shards of another stream
 //!                    [--idempotent false]           send no invocation ids
@@ -17,8 +18,11 @@
 //!                    --applications A --shards S --ca-file FILE
 //!                    [--callers N]                  each connection has N puts of --records in flight
 //!                    [--buffer-bytes B] [--buffer-ms T]    the producer's max_buffer_bytes and max_buffer_time
+//!                    [--aggregate true]             pack the records as KPL does; needs 0 applications
 //! aws-job                                           the same with PutRecords and SubscribeToShard
 //! turns, aws-turns   [--rounds N] [--callers C]     for each line of input, N rounds of C puts of those two jobs
+//!                    [--calls N]                    each caller makes N puts in a round, without a pause
+//! steady-turns       --program P --records N        for each line of input, `P put` gets N events, one a millisecond
 //! poll-turns         --rounds N --shards S --ca-file FILE    for each line of input, N empty GetRecords
 //! queue              --records N                    workers receive and acknowledge up to N records a call
 //!                    --backlog B                    measure the rate at which they drain B records
@@ -90,6 +94,7 @@ fn execute(command: &str, args: &Args) -> anyhow::Result<()> {
             "turns" => job::turns::put::<job::Grpc>(args).await,
             "aws-turns" => job::turns::put::<job::Aws>(args).await,
             "poll-turns" => job::turns::poll(args).await,
+            "steady-turns" => job::turns::steady(args).await,
             "queue" => queue::run::<queue::GrpcQueue>(args).await,
             "jetstream-queue" => queue::run::<jetstream::WorkQueue>(args).await,
             "jetstream-create" => jetstream::create(args).await,

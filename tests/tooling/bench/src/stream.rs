@@ -5,6 +5,8 @@ use crate::http::Connection;
 use crate::sigv4::Signer;
 use anyhow::{Context, bail};
 use memchr::memmem;
+use serde_json::{Value, json};
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
 
@@ -18,7 +20,8 @@ pub async fn create(args: &Args) -> anyhow::Result<()> {
 }
 
 async fn create_and_wait(args: &Args) -> anyhow::Result<()> {
-    let (address, stream) = (args.addresses()?[0], args.text("stream")?);
+    let address = args.addresses()?[0];
+    let stream = args.text("stream")?;
     let shards: u32 = args.value("shards")?;
     let deadline = Instant::now() + TIMEOUT;
     let mut connection = loop {
@@ -28,22 +31,30 @@ async fn create_and_wait(args: &Args) -> anyhow::Result<()> {
             Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
         }
     };
-    let mut request = Vec::new();
-    let body = format!("{{\"StreamName\":\"{stream}\",\"ShardCount\":{shards}}}");
-    Signer::new(address).sign("CreateStream", body.as_bytes(), &mut request);
-    let (status, response) = connection.exchange(&request).await.context("CreateStream")?;
-    if status != 200 {
-        bail!("CreateStream returned {status}: {}", String::from_utf8_lossy(response));
+
+    change(&mut connection, address, "CreateStream", json!({ "StreamName": stream, "ShardCount": shards })).await?;
+    if args.value_or("encrypted", false)? {
+        let input = json!({ "StreamName": stream, "EncryptionType": "KMS", "KeyId": "alias/aws/kinesis" });
+        change(&mut connection, address, "StartStreamEncryption", input).await?;
     }
-    let body = format!("{{\"StreamName\":\"{stream}\"}}");
+    Ok(())
+}
+
+/// Calls `operation`, and waits until its stream is active.
+async fn change(connection: &mut Connection, address: SocketAddr, operation: &str, input: Value) -> anyhow::Result<()> {
+    let mut request = Vec::new();
+    Signer::new(address).sign(operation, input.to_string().as_bytes(), &mut request);
+    let (status, response) = connection.exchange(&request).await.context(operation.to_owned())?;
+    if status != 200 {
+        bail!("{operation} returned {status}: {}", String::from_utf8_lossy(response));
+    }
+
+    let body = json!({ "StreamName": input["StreamName"] }).to_string();
     Signer::new(address).sign("DescribeStreamSummary", body.as_bytes(), &mut request);
     loop {
         let (_, response) = connection.exchange(&request).await.context("DescribeStreamSummary")?;
         if memmem::find(response, b"\"ACTIVE\"").is_some() {
             return Ok(());
-        }
-        if Instant::now() > deadline {
-            bail!("the stream did not become active: {}", String::from_utf8_lossy(response));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

@@ -7,6 +7,7 @@ use super::job::{self, Job};
 use super::loads::{Load, Stage, System, Work};
 use super::relay::Relay;
 use super::{Harness, metrics};
+use crate::workspace;
 use anyhow::{Context, ensure};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -27,6 +28,9 @@ const SMALL_FLUSHES: (&str, &str) = ("ANABRANCH_SERVER_MEMORY_MEMTABLE_BYTES", "
 /// A pause must cause no election, and a short row must include its own flushes.
 const FOR_TURNS: [(&str, &str); 2] =
     [("ANABRANCH_SERVER_CLUSTER_ELECTION_TIMEOUT_MS", "5000"), ("ANABRANCH_SERVER_MEMORY_MEMTABLE_BYTES", "33554432")];
+/// A variable, because a baseline ignores one that it does not know.
+const COMPRESSION: (&str, &str) = ("ANABRANCH_SERVER_ENCRYPTION_COMPRESS", "true");
+const KEY_FILE: &str = "master-keys";
 /// A bucket is compacted at 64 files, and the loads add more.
 const AGED_FILES_PER_GROUP: usize = 40;
 const WARM_UP_SECONDS: u32 = 10;
@@ -39,7 +43,7 @@ pub fn start(harness: &Harness, Load(system, work): Load, binary: &Path) -> anyh
         deployment.advertised = deployment.relay.insert(Relay::start(&deployment.peers)?).addresses.clone();
     }
     deployment.is_for_job = work.is_job();
-    if work.is_job() && work.stage() != Stage::StoredJob {
+    if work.is_job() && !matches!(work.stage(), Stage::StoredJob | Stage::LightJob) {
         age(harness, &mut deployment, system, binary).context("age the nodes")?;
         return Ok(deployment);
     }
@@ -58,11 +62,15 @@ pub fn start_for_turns(
     name: &str,
     binary: &Path,
     shards: u32,
+    is_encrypted: bool,
 ) -> anyhow::Result<Deployment> {
     let mut deployment = Deployment::named(harness, system, NODES, name)?;
     deployment.is_for_job = true;
-    launch(harness, &mut deployment, system, binary, &FOR_TURNS)?;
-    deployment.run(&format!("stream --shards {shards}"))?;
+    std::os::unix::fs::symlink(binary, harness.folder.join(deployment.program_link()))?;
+
+    let variables: Vec<_> = FOR_TURNS.into_iter().chain(is_encrypted.then_some(COMPRESSION)).collect();
+    launch(harness, &mut deployment, system, binary, &variables)?;
+    deployment.run(&format!("stream --shards {shards} --encrypted {is_encrypted}"))?;
     Ok(deployment)
 }
 
@@ -80,6 +88,11 @@ fn launch(
         System::OneGroup => 1,
         _ => 4,
     };
+    let key_file = deployment.data.join(KEY_FILE);
+    if !key_file.exists() {
+        workspace::stdout_of(Command::new(binary).args(["key", "new", "--file"]).arg(key_file))?;
+    }
+
     for index in 0..nodes {
         let config = deployment.write_config(&config(harness, deployment, system, index, groups))?;
         // The proxy finds a node's process by its peer address on the command line.
@@ -137,7 +150,7 @@ fn groups_with_shards(node: SocketAddr) -> usize {
     shards.filter_map(|shard| shard["group"].as_u64()).collect::<BTreeSet<_>>().len()
 }
 
-/// The default configuration, except for the zones, the limits and TLS.
+/// The default configuration, except for the zones, the limits, TLS and a master key.
 fn config(harness: &Harness, deployment: &Deployment, system: System, index: usize, groups: usize) -> String {
     let (id, listen, peer) = (index + 1, deployment.addresses[index], deployment.peers[index]);
     let cluster = if deployment.peers.len() == 1 {
@@ -148,6 +161,7 @@ fn config(harness: &Harness, deployment: &Deployment, system: System, index: usi
         format!("peer_listen = \"{peer}\"\nnode_id = {id}\nzone = \"zone-{id}\"\nnodes = [{}]", nodes.join(", "))
     };
     let data = deployment.data.join(format!("node-{id}"));
+    let key_file = deployment.data.join(KEY_FILE);
     let limits = if system == System::DefaultLimits { "aws" } else { "off" };
     let tls = if deployment.is_for_job {
         let [certificate, key] = [job::CERTIFICATE, job::KEY].map(|name| harness.folder.join(name));
@@ -158,7 +172,7 @@ fn config(harness: &Harness, deployment: &Deployment, system: System, index: usi
     format!(
         "data_dir = {data:?}\nlisten = \"{listen}\"\nlimits = \"{limits}\"\ncall_limits = \"off\"\n\
          groups = {groups}\n{tls}\n[[credentials]]\n{CREDENTIAL}\n\n\
-         [cluster]\n{cluster}\n"
+         [encryption]\nkey_file = {key_file:?}\n\n[cluster]\n{cluster}\n"
     )
 }
 

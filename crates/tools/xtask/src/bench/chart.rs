@@ -77,7 +77,7 @@ mod tests {
         let rows = rows::select(Suite::Compare, &options).expect("all rows");
         let steps = plan::steps(&rows::loads(&rows, Suite::Compare), Suite::Compare, &options);
         let svg = svg(&rows, &Samples::filled(&steps, |step| if step.load.0.is_ours() { 5.0 } else { 10.0 }));
-        assert_eq!((svg.matches("class='title'").count(), svg.matches("class='ours'").count()), (24, 24), "{svg}");
+        assert_eq!((svg.matches("class='title'").count(), svg.matches("class='ours'").count()), (27, 27), "{svg}");
         for line in svg.lines().filter(|line| line.contains("height='14'")) {
             let width = if line.contains("Anabranch") { "width='215.0'" } else { "width='430.0'" };
             assert!(line.contains(width), "{line}");

@@ -97,6 +97,11 @@ impl Deployment {
         Ok(path)
     }
 
+    /// The place for a link to its binary, from the clients' working directory. A client's flag cannot hold a space.
+    pub fn program_link(&self) -> String {
+        format!("data/{}/program", self.name)
+    }
+
     /// Starts the next server.
     pub fn spawn(&mut self, command: &mut Command) -> anyhow::Result<()> {
         let name = format!("logs/{}-{}.log", self.name, self.servers.len() + 1);

@@ -27,12 +27,15 @@ pub enum Job {
     /// The highest rate at which readers keep up, over the system's streaming protocol.
     Native,
     Aws,
+    EncryptedNative,
     /// The same at half the rate of the slowest system.
     PacedNative,
     PacedAws,
     /// Single records, at a rate that leaves the machine mostly idle.
     LightNative,
     LightAws,
+    /// Single records at an even pace, which the producer may hold for 20 ms.
+    SteadyNative,
     /// The job with one application, after which the files are measured.
     StoredNative,
     StoredAws,
@@ -51,10 +54,12 @@ impl Job {
         match self {
             Job::Native => ("Whole job", "job --applications 3"),
             Job::Aws => ("Whole job, AWS API", "aws-job --applications 3"),
+            Job::EncryptedNative => ("Whole job, encrypted", "job --applications 3"),
             Job::PacedNative => ("Paced job", "job --applications 3"),
             Job::PacedAws => ("Paced job, AWS API", "aws-job --applications 3"),
             Job::LightNative => ("Light job", "job --applications 3 --records-per-second 100"),
             Job::LightAws => ("Light job, AWS API", "aws-job --applications 3 --records-per-second 100"),
+            Job::SteadyNative => ("Steady job", "job --applications 3 --records-per-second 1000"),
             Job::StoredNative => ("Stored job", "job --applications 1"),
             Job::StoredAws => ("Stored job, AWS API", "aws-job --applications 1"),
             Job::Shards100 => ("100 shards", "aws-job --applications 0"),
@@ -70,8 +75,9 @@ impl Job {
 
     pub fn stage(self) -> Stage {
         match self {
-            Job::Native | Job::Aws => Stage::Job,
-            Job::PacedNative | Job::PacedAws | Job::LightNative | Job::LightAws => Stage::PacedJob,
+            Job::Native | Job::Aws | Job::EncryptedNative => Stage::Job,
+            Job::PacedNative | Job::PacedAws => Stage::PacedJob,
+            Job::LightNative | Job::LightAws | Job::SteadyNative => Stage::LightJob,
             Job::StoredNative | Job::StoredAws => Stage::StoredJob,
             _ => Stage::JobCosts,
         }
@@ -92,6 +98,7 @@ impl Job {
             Job::Shards100 | Job::SubscribedShards100 => Some(100),
             Job::Shards1000 | Job::SubscribedShards1000 => Some(1000),
             Job::FullShards | Job::SubscribedFullShards => Some(9),
+            Job::EncryptedNative => Some(SHARDS),
             _ => None,
         }
     }
@@ -108,7 +115,7 @@ pub fn prepare(
     let mut line = command(deployment, step.load, &step.setting);
     if let Some(shards) = job.own_shards() {
         let stream = format!(" --stream {job:?} --shards {shards}");
-        deployment.run(&format!("stream{stream}"))?;
+        deployment.run(&format!("stream{stream} --encrypted {}", job == Job::EncryptedNative))?;
         line += &stream;
     }
     if matches!(job, Job::PacedNative | Job::PacedAws) {

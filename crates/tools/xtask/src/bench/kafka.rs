@@ -31,6 +31,8 @@ const TUNING: &str = "socket.send.buffer.bytes=-1\nsocket.receive.buffer.bytes=-
 /// Lets a new topic replicate at once, and a deleted one free its space.
 const SHORT_DELAYS: &str =
     "replica.fetch.backoff.ms=100\nlog.segment.delete.delay.ms=300\nlog.initial.task.delay.ms=0\n";
+/// A pause during the other systems' turns must cause no election, and must not fence a broker.
+const FOR_PAUSES: &str = "broker.session.timeout.ms=3600000\ncontroller.quorum.fetch.timeout.ms=3600000\n";
 /// The length of each write in a round of the warm-up.
 const WARM_UP_SECONDS: u32 = 5;
 /// Each round of the job's warm-up needs new topics, and small ones are created faster.
@@ -180,7 +182,8 @@ fn config(harness: &Harness, deployment: &Deployment, index: usize) -> String {
          advertised.listeners=CLIENT://{broker},PEER://{PEER_HOST}:{}\n\
          listener.security.protocol.map=CLIENT:{protocol},PEER:PLAINTEXT,CONTROLLER:PLAINTEXT\n\
          controller.listener.names=CONTROLLER\ninter.broker.listener.name=PEER\n\
-         log.dirs={}\nauto.create.topics.enable=false\nmin.insync.replicas=2\n{TUNING}{SHORT_DELAYS}{tls}",
+         log.dirs={}\nauto.create.topics.enable=false\nmin.insync.replicas=2\n{TUNING}\
+         {SHORT_DELAYS}{FOR_PAUSES}{tls}",
         voters.collect::<Vec<_>>().join(","),
         peer.port(),
         deployment.data.join(format!("broker-{id}")).display()

@@ -33,7 +33,7 @@ pub enum Codec {
     Best,
 }
 
-/// What the clients do. Within a stage, a system runs its loads in this order.
+/// What the clients do. Within a stage, a system runs its loads in this order, but see `plan.rs`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Work {
     /// No client.
@@ -85,9 +85,11 @@ pub enum Stage {
     Writes(Work),
     /// The job on empty servers. From here on, clients use TLS.
     StoredJob,
-    /// The whole job at its highest rate. From here on, our nodes are aged.
+    /// The whole job at its highest rate. Our nodes are aged.
     Job,
     PacedJob,
+    /// Each sample has new nodes, because the flushes of an earlier load would cost more than these records.
+    LightJob,
     JobCosts,
 }
 
@@ -103,7 +105,7 @@ impl System {
             System::Ferrokinesis => "ferrokinesis",
             System::OneGroup => "one group",
             System::ThreeNodes => "three nodes",
-            System::DefaultLimits => "default limits",
+            System::DefaultLimits => "Anabranch",
             System::Disk => "the disk alone",
             System::SyncedKafka(Codec::Plain) => "Kafka, fsync",
             System::SyncedKafka(Codec::Compressed) => "Kafka, fsync, compressed",

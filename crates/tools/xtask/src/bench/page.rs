@@ -78,7 +78,13 @@ pub fn publish(root: &Path, part: Part, head: &str, samples: &Samples) -> anyhow
     let page = root.join(PAGE);
     let chart = format!("{}.svg", part.name());
     let results = tables::for_page(&rows, &loads, samples);
-    let results = format!("{head}\n{results}\n![Bar chart of the first table]({chart})\n");
+    let results = match part {
+        // The page begins with this chart.
+        Part::WholeJob => format!("{results}\n{head}"),
+        Part::SingleLoads => {
+            format!("### Single loads\n\n![Bar chart of the next table]({chart})\n\n{results}\n{head}")
+        }
+    };
     for (path, text) in [(page.clone(), results), (page.with_file_name(SETTINGS), tables::settings(&loads, samples))] {
         let updated = with_results(&fs::read_to_string(&path)?, part, &text);
         fs::write(&path, updated.with_context(|| format!("{} needs the lines {:?}", path.display(), markers(part)))?)?;

@@ -14,8 +14,9 @@ pub fn steps(loads: &BTreeSet<Load>, suite: Suite, options: &Options) -> Vec<Ste
         if suite == Suite::Compare && settings.len() > 1 {
             steps.extend(settings.iter().map(|setting| step(Build::Current, TRYOUT, setting)));
         }
-        // The paced job has the longest samples.
-        let repeats = options.repeats().div_ceil(if load.1.stage() == Stage::PacedJob { 2 } else { 1 });
+        // These stages take longest.
+        let is_long = matches!(load.1.stage(), Stage::PacedJob | Stage::LightJob);
+        let repeats = options.repeats().div_ceil(if is_long { 2 } else { 1 });
         for round in 1..=repeats {
             steps.push(step(Build::Current, round, &settings[0]));
             if options.baseline.is_some() && load.0.is_ours() && !load.1.has_queue() {
@@ -24,8 +25,12 @@ pub fn steps(loads: &BTreeSet<Load>, suite: Suite, options: &Options) -> Vec<Ste
         }
     }
     steps.sort_by(|a, b| {
-        let turn = (a.load.0, a.build).cmp(&(b.load.0, b.build));
-        // The order alternates, so that no system always follows the same other.
+        let turn_of = |step: &Step| {
+            let api = matches!(step.load.1.stage(), Stage::Job | Stage::PacedJob).then_some(step.load.1);
+            (step.load.0, step.build, api)
+        };
+        let turn = turn_of(a).cmp(&turn_of(b));
+        // The order alternates, so that no system or API always follows the same other.
         let turn = if a.round % 2 == 0 { turn.reverse() } else { turn };
         (a.load.1.stage(), a.round).cmp(&(b.load.1.stage(), b.round)).then(turn)
     });
@@ -46,6 +51,7 @@ pub fn missing(steps: &[Step], samples: &Samples) -> Vec<Step> {
 
 #[cfg(test)]
 mod tests {
+    use super::super::job::Job;
     use super::super::loads::System::{JetStream, ThreeNodes};
     use super::super::loads::Work;
     use super::*;
@@ -63,6 +69,14 @@ mod tests {
         let order = |suite| steps(&loads, suite, &options).iter().map(letter).collect::<String>();
         assert_eq!(order(Suite::Compare), "......ABJJBAABJ");
         assert_eq!(order(Suite::Quick), "ABJJBAABJ");
+    }
+
+    #[test]
+    fn our_two_apis_take_turns_at_being_first() {
+        let loads = [Job::Native, Job::Aws].map(|job| Load(ThreeNodes, Work::Job(job)));
+        let order: Vec<Load> =
+            steps(&loads.into(), Suite::Quick, &Options::default()).iter().map(|step| step.load).collect();
+        assert_eq!(order, [0, 1, 1, 0, 0, 1].map(|nth| loads[nth]));
     }
 
     #[test]

@@ -70,6 +70,7 @@ fn whole_job() -> Vec<Row> {
         rows.push(ours("job", job).against(SyncedKafka(Best), Work::Job(Job::Native)).at_least(target));
         rows.push(ours("job-no-fsync", job).against(Kafka(Best), Work::Job(Job::Native)));
     }
+    rows.push(ours("job-encrypted", Job::EncryptedNative).against(SyncedKafka(Best), Work::Job(Job::Native)));
     for (name, native, aws) in
         [("job-paced", Job::PacedNative, Job::PacedAws), ("job-light", Job::LightNative, Job::LightAws)]
     {
@@ -77,6 +78,10 @@ fn whole_job() -> Vec<Row> {
             let latency = ours(name, job).of(metric);
             rows.extend([SyncedKafka(Best), Kafka(Best)].map(|kafka| latency.against(kafka, Work::Job(native))));
         }
+    }
+    for metric in [P50, Cpu] {
+        let steady = ours("job-steady", Job::SteadyNative).of(metric);
+        rows.extend([SyncedKafka(Best), Kafka(Best)].map(|kafka| steady.on(kafka)));
     }
     for job in [Job::StoredNative, Job::StoredAws] {
         let stored = ours("job-stored", job).of(StoredBytes);

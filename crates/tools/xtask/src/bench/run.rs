@@ -6,6 +6,7 @@ use super::loads::{Load, Stage, System};
 use super::samples::{Build, Sample, Samples, Step, TRYOUT};
 use super::{Harness, anabranch, idle_machine, kafka, measure, plan, rivals, tables};
 use anyhow::Context;
+use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::time::Instant;
 
@@ -13,7 +14,7 @@ struct Run<'a> {
     harness: &'a Harness<'a>,
     /// The system whose turn it is, and the step that started it.
     turn: Option<(Step, Deployment)>,
-    /// Kafka between its turns: warm, idle and without a topic.
+    /// Kafka between its turns: warm and without a topic. It is paused while another system runs.
     kafka: Option<Deployment>,
 }
 
@@ -52,7 +53,7 @@ impl Run<'_> {
         let is_job = step.load.1.is_job();
         let shares_stream = match step.load.1.stage() {
             Stage::Bursts | Stage::Reads(_) => true,
-            Stage::Writes(_) | Stage::StoredJob => false,
+            Stage::Writes(_) | Stage::StoredJob | Stage::LightJob => false,
             // Ageing our nodes is slow. Kafka's fetchers are set with a new topic.
             Stage::Job | Stage::PacedJob | Stage::JobCosts => step.load.0.is_ours(),
         };
@@ -66,6 +67,9 @@ impl Run<'_> {
             let started = Instant::now();
             let rates = kafka::warm_up(self.harness, brokers).context("warm up Kafka")?;
             journal.add(json!({ "warm_up_seconds": started.elapsed().as_secs(), "rates": rates }))?;
+        }
+        if let Some(brokers) = &self.kafka {
+            brokers.signal(if step.load.0.is_kafka() { Signal::CONT } else { Signal::STOP })?;
         }
         if !self.harness.options.trial && step.round != TRYOUT {
             idle_machine::wait_for_cpus()?;

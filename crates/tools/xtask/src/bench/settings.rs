@@ -38,6 +38,8 @@ pub fn of(Load(system, work): Load) -> Vec<String> {
                 setting(3, &["--callers 32"]),
             ];
         }
+        (_, Work::Job(Job::EncryptedNative)) => return vec![setting(3, &["--callers 32"])],
+        (_, Work::Job(Job::SteadyNative)) => return vec![setting(1, &["--records 1 --callers 1000"])],
         (_, Work::Job(Job::PacedNative)) => return vec![setting(3, &["--callers 16 --buffer-ms 0"])],
         (_, Work::Job(Job::Aws)) => &[24, 6, 72],
         (_, Work::Job(Job::PacedAws)) => &[48],
@@ -110,6 +112,14 @@ fn kafka_job(work: Work) -> Vec<String> {
     let one_request = "--max.in.flight.requests.per.connection 1";
     if work == Work::Job(Job::LightNative) {
         return vec![setting(1, &["--records 1"]), setting(1, &["--records 1 --linger.ms 0"])];
+    }
+    if work == Work::Job(Job::SteadyNative) {
+        let like_ours = "--records 1 --linger.ms 20";
+        return vec![
+            setting(1, &["--records 1"]),
+            setting(1, &[like_ours]),
+            setting(1, &[like_ours, one_request, "--fetchers 4"]),
+        ];
     }
     if work.is_open_loop() {
         let at_once = "--batch.size 131072 --linger.ms 0";

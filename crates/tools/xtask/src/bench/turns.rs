@@ -71,10 +71,11 @@ pub fn run(workspace: &Workspace, suite: Suite, options: Options) -> anyhow::Res
 
 fn start(harness: &Harness, baseline: &Path, row: &Row) -> anyhow::Result<Pair> {
     eprintln!("   starting two clusters with {} shards", row.shards);
-    let start = |name, binary| anabranch::start_for_turns(harness, row.system, name, binary, row.shards);
+    let start =
+        |name, binary| anabranch::start_for_turns(harness, row.system, name, binary, row.shards, row.is_encrypted());
     let mut pair = [start("baseline", baseline)?, start("server", &harness.server)?];
     // The first use of memory is slow.
-    if !row.counts_files() && !harness.options.trial {
+    if row.allows_warm_up() && !harness.options.trial {
         take_turns(harness, &mut pair, &Row { shards: row.shards, ..rows::PUT }).context("warm up")?;
     }
     Ok(pair)

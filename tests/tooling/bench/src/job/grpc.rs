@@ -27,6 +27,7 @@ impl Api for Grpc {
     async fn writer(args: &Args, address: SocketAddr) -> anyhow::Result<Producer> {
         let mut config = ProducerConfig::new(args.text("stream")?);
         config.max_buffer_bytes = args.value_or("buffer-bytes", config.max_buffer_bytes)?;
+        config.aggregate = args.value_or("aggregate", false)?;
         let default_ms = config.max_buffer_time.as_millis() as u64;
         config.max_buffer_time = Duration::from_millis(args.value_or("buffer-ms", default_ms)?);
         Ok(Producer::new(&Client::new(tls_config(args, address)?)?, config))

@@ -7,12 +7,13 @@ use anyhow::ensure;
 use std::collections::BTreeSet;
 
 /// The release that the targets assume as the baseline.
-pub const BASELINE_VERSION: &str = "0.4.0";
+pub const BASELINE_VERSION: &str = "0.5.0";
 /// The rows that `--only` also selects in `bench quick` and `bench compare`.
 pub const SHARED_NAMES: [&str; 3] = ["empty-poll", "fan-out", "shards"];
 /// The load generator counts deliveries only for `--seconds`, so no row may reach them.
 const DEFAULT_FLAGS: &str = "--events events.jsonl --records 500 --connections 6 --buffer-ms 0 --seconds 86400";
 const STORED: &str = "stored";
+const ENCRYPTED: &str = "encrypted";
 
 #[derive(Debug, Clone, Copy)]
 pub struct Row {
@@ -29,21 +30,28 @@ pub struct Row {
     pub target: Option<f64>,
 }
 
-/// Most of its turns include a flush, so its target allows for Zstandard.
-pub const PUT: Row = row("put", "PutRecords of 500", "aws-turns --callers 6 --rounds 2", 4).at_most(1.25);
+pub const PUT: Row = row("put", "PutRecords of 500", "aws-turns --callers 6 --rounds 2", 4);
+
+const SATURATED: &str = "aws-turns --connections 24 --callers 24 --calls 2 --applications 3";
+/// Each shard gets about five events in a round.
+const AGGREGATES: &str = "turns --aggregate true --records 1280 --buffer-ms 50 --rounds 6";
 
 const ROWS: &[Row] = &[
     PUT,
-    row("burst", "Three of them, 3 subscribers", "aws-turns --callers 3 --applications 3", 7).at_most(0.75),
-    row("paced", "One of them, 3 subscribers", "aws-turns --applications 3", 12).at_most(0.6),
-    row("small", "PutRecords of 10", "aws-turns --records 10 --rounds 6", 14).at_most(0.7),
-    row("empty-poll", "Empty GetRecords", "poll-turns --rounds 54", 12).at_most(0.65),
+    row("burst", "Three of them, 3 subscribers", "aws-turns --callers 3 --applications 3", 7),
+    row("paced", "One of them, 3 subscribers", "aws-turns --applications 3", 12),
+    row("small", "PutRecords of 10", "aws-turns --records 10 --rounds 6", 14),
+    row("empty-poll", "Empty GetRecords", "poll-turns --rounds 54", 12),
     row("light", "Single records, 3 subscribers", "aws-turns --records 1 --rounds 12 --applications 3", 14),
     row("grpc-put", "Producer, 6,000 records", "turns --records 2000 --callers 3", 4),
     row("grpc-burst", "The same, 3 applications", "turns --records 2000 --callers 3 --applications 3", 4),
     row("grpc-paced", "Producer, 500 records, 3 applications", "turns --applications 3", 12),
     row("grpc-light", "Producer, single records, 3 applications", "turns --records 1 --rounds 12 --applications 3", 14),
+    row("saturated", "24 writers without pauses, 3 subscribers", SATURATED, 3),
     row(STORED, "PutRecords of 500, new nodes", PUT.turn, 2),
+    row(ENCRYPTED, "Encrypted aggregates of 5 kB, new nodes", AGGREGATES, 2),
+    row("steady", "4 shards, `put` of 1,000 records/s", "steady-turns --records 500", 2).limited(4).at_most(0.45),
+    row("medium", "16 shards, PutRecords of 10", "aws-turns --records 10 --rounds 6", 14).limited(16).at_most(0.75),
     row("fan-out", "64 shards, no subscriber", "aws-turns", 12).unlimited(64),
     row("fan-out", "64 shards, 2 subscribers", "aws-turns --applications 2", 12).unlimited(64),
     row("fan-out", "64 shards, 4 subscribers", "aws-turns --applications 4", 12).unlimited(64),
@@ -51,14 +59,15 @@ const ROWS: &[Row] = &[
     row("shards", "500 shards", PUT.turn, 4).unlimited(500),
 ];
 
-/// The rows with these names. Without names, those on the stream of the whole job.
+/// The rows with these names. Without names, those with the default limits.
 pub fn select(only: &[String]) -> anyhow::Result<Vec<Row>> {
     let names: BTreeSet<&str> = ROWS.iter().map(|row| row.name).collect();
     for name in only {
         ensure!(names.contains(name.as_str()), "bench turns has no row {name:?}; use {names:?}");
     }
-    let is_selected =
-        |row: &&Row| if only.is_empty() { row.shards == job::SHARDS } else { only.iter().any(|name| name == row.name) };
+    let is_selected = |row: &&Row| {
+        if only.is_empty() { row.system == System::DefaultLimits } else { only.iter().any(|name| name == row.name) }
+    };
     Ok(ROWS.iter().filter(is_selected).copied().collect())
 }
 
@@ -70,12 +79,22 @@ impl Row {
     pub fn command(&self, cluster: &Deployment) -> String {
         let (name, flags) = self.turn.split_once(' ').unwrap_or((self.turn, ""));
         let addresses = deployment::joined(&cluster.extra);
-        format!("{name} --address {addresses} --shards {} {DEFAULT_FLAGS} {flags}", self.shards)
+        let program = cluster.program_link();
+        format!("{name} --address {addresses} --shards {} --program {program} {DEFAULT_FLAGS} {flags}", self.shards)
     }
 
     /// Whether it measures the stored bytes, for which its clusters must hold no other records.
     pub fn counts_files(&self) -> bool {
-        self.name == STORED
+        [STORED, ENCRYPTED].contains(&self.name)
+    }
+
+    pub fn is_encrypted(&self) -> bool {
+        self.name == ENCRYPTED
+    }
+
+    /// Whether [`PUT`] can precede it, without being counted or throttled.
+    pub fn allows_warm_up(&self) -> bool {
+        !self.counts_files() && (self.system != System::DefaultLimits || self.shards >= job::SHARDS)
     }
 
     pub fn shares_clusters(&self, next: &Row) -> bool {
@@ -84,6 +103,10 @@ impl Row {
 
     const fn at_most(self, ratio: f64) -> Row {
         Row { target: Some(ratio), ..self }
+    }
+
+    const fn limited(self, shards: u32) -> Row {
+        Row { shards, ..self }
     }
 
     const fn unlimited(self, shards: u32) -> Row {
@@ -103,8 +126,11 @@ mod tests {
     }
 
     #[test]
-    fn by_default_only_the_stored_bytes_need_clusters_of_their_own() {
+    fn only_stored_bytes_and_other_streams_need_clusters_of_their_own() {
         let rows = select(&[]).unwrap();
-        assert_eq!(Vec::from_iter(rows.chunk_by(Row::shares_clusters).map(|rows| rows[0].name)), ["put", "stored"]);
+        assert_eq!(
+            Vec::from_iter(rows.chunk_by(Row::shares_clusters).map(|rows| rows[0].name)),
+            ["put", "stored", "encrypted", "steady", "medium"]
+        );
     }
 }
