@@ -221,6 +221,7 @@ impl DevArgs {
                 join => ClusterStart::Join(join),
             },
             key_file: KeyFileChoice::CreateIfMissing(self.cluster.key_file),
+            compresses_before_encryption: false,
             zone: self.cluster.zone,
             listed_peers: Vec::new(),
             roles: NodeRoles::ALL,

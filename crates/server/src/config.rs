@@ -115,6 +115,8 @@ pub struct NodeConfig {
     pub peer_tls: Option<PeerTlsConfig>,
     /// The file with the master keys of encrypted streams.
     pub key_file: KeyFileChoice,
+    /// The setting `encryption.compress`.
+    pub compresses_before_encryption: bool,
     /// The node's failure domain, such as a rack. Empty if not set.
     pub zone: String,
     /// What the node does.

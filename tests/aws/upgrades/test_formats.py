@@ -248,6 +248,14 @@ def a_directory_of_feature_level_28_keeps_its_gaps_and_its_confirmation(start_no
         assert run.output("consume", stream, "--group=new", "--count", len(expected)).decode().splitlines() == expected
 
 
+def a_directory_of_feature_level_29_keeps_records_that_were_compressed_before_encryption(start_node, tmp_path):
+    """Each part was one call with a short and a long record. A kill followed `logged`."""
+    run = Commands(start_node(data_dir=_unpack(29, tmp_path)).api)
+    expected = [part * times for part in (b"flushed", b"logged") for times in (1, 1_000)]
+    assert run.output("tail", "orders", "--exit-at-end").split() == expected
+    assert run.json("stream", "describe", "orders")["storage"]["stored_bytes"] > 13_000
+
+
 def a_directory_of_feature_level_27_replays_its_bundles(start_node, tmp_path):
     """Each part was one call to 64 shards. A kill followed `logged`."""
     run = Commands(start_node(data_dir=_unpack(27, tmp_path)).api)

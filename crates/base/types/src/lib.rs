@@ -51,7 +51,9 @@ pub use monotonic::Monotonic;
 pub use names::{ConsumerName, InvalidConsumerName, InvalidStreamName, StreamName};
 pub use partition_key::{InvalidPartitionKey, PartitionKey};
 pub use queue_settings::{QueuePosition, QueueSettings};
-pub use record_bytes::{ENCRYPTION_OVERHEAD_BYTES, record_bytes};
+pub use record_bytes::{
+    COMPRESSED_RECORD_VERSION, DECLARED_BYTES_OFFSET, ENCRYPTION_OVERHEAD_BYTES, record_bytes, saved_bytes,
+};
 pub use record_distribution::RecordDistribution;
 pub use record_id::{IDEMPOTENCE_WINDOW_MAX, RecordId, WriterId};
 pub use sequence_number::{Counter, InvalidSequenceNumber, SequenceNumber, ShardEpoch};

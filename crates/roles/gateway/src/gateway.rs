@@ -64,6 +64,8 @@ pub struct GatewayOptions {
     pub event_bytes_max: u64,
     /// The key service that holds the master keys.
     pub kms: Arc<dyn Kms>,
+    /// Saves disk space, but a stored record's length then depends on its content.
+    pub compresses_before_encryption: bool,
     /// Reaches the other gateways, to check that they have a master key.
     pub peers: Option<PeerLinks>,
     /// Where channels may write.
@@ -97,6 +99,7 @@ impl Default for GatewayOptions {
             subscription_idle: Duration::from_secs(5),
             event_bytes_max: 512 * 1024,
             kms: Arc::new(NoKeys),
+            compresses_before_encryption: false,
             peers: None,
             channel_buckets: Vec::new(),
             memory: MemoryBudget::unbounded(),

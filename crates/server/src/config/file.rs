@@ -98,6 +98,7 @@ pub struct ConfigOverrides {
 #[serde(deny_unknown_fields, default)]
 struct EncryptionFile {
     key_file: Option<PathBuf>,
+    compress: bool,
 }
 
 #[derive(Deserialize, Default)]
@@ -203,6 +204,7 @@ impl FileConfig {
                 .unwrap_or(super::SNAPSHOT_BYTES_PER_SECOND_DEFAULT),
             peer_tls: self.cluster.tls.clone(),
             key_file: self.encryption.key_file.map_or(KeyFileChoice::None, KeyFileChoice::Given),
+            compresses_before_encryption: self.encryption.compress,
             zone: self.cluster.zone,
             roles,
             name: self.cluster.name.unwrap_or_else(super::default_name),

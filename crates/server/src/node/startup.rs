@@ -257,6 +257,7 @@ impl Startup<'_> {
             calls_per_second: config.calls_per_second.clone(),
             channel_buckets: config.channels.buckets.clone(),
             kms: Arc::clone(kms),
+            compresses_before_encryption: config.compresses_before_encryption,
             peers: Some(roles.net.links.clone()),
             metrics,
             memory: memory.requests.clone(),

@@ -5,6 +5,7 @@
 //! record, version 1: key length varint | partition key | data length varint | data
 //! record, version 2: length varint | encrypted record
 //! version 3: the records of version 1, as `CompressedRecords`
+//! version 4: as version 2, with a record that was compressed before its encryption
 //! ```
 //!
 //! A chunk holds either plain or encrypted records. The gateway compresses plain ones. It encrypts and decrypts
@@ -14,20 +15,22 @@
 //! key is checked at admission and not stored.
 
 pub use anabranch_types::CHUNK_BYTES_MAX;
-use anabranch_types::{CompressedRecords, Counter, InvalidChunk, Timestamp};
+use anabranch_types::{CompressedRecords, Counter, InvalidChunk, Timestamp, saved_bytes};
 use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::chunk_key::ChunkKey;
 use crate::codec::{Malformed, Reader, Writer, varint_len};
 
 /// The newest format that this node writes and reads.
-pub const CHUNK_VERSION: u8 = COMPRESSED;
+pub const CHUNK_VERSION: u8 = COMPRESSED_THEN_ENCRYPTED;
 /// The format of chunks of plain records.
 const PLAIN: u8 = 1;
 /// The format of chunks of encrypted records.
 const ENCRYPTED: u8 = 2;
 /// The format of chunks of compressed plain records.
 const COMPRESSED: u8 = 3;
+/// It has the layout of [`ENCRYPTED`]. The number keeps these records from builds that would count them wrongly.
+const COMPRESSED_THEN_ENCRYPTED: u8 = 4;
 /// Bytes before the first record.
 pub(crate) const CHUNK_HEADER_BYTES: usize = 8;
 
@@ -80,8 +83,11 @@ pub(crate) fn push(out: &mut BytesMut, partition_key: Option<&[u8]>, data: &[u8]
     out.string(data);
 }
 
-/// Writes the count and the checksum into the chunk that is all of `value`.
+/// Completes the header of the chunk that is all of `value`.
 pub(crate) fn seal(value: &mut [u8], records: u16) {
+    if value[0] == ENCRYPTED && saved_before_encryption(value) > 0 {
+        value[0] = COMPRESSED_THEN_ENCRYPTED;
+    }
     value[2..4].copy_from_slice(&records.to_be_bytes());
     let checksum = checksum(value);
     value[4..8].copy_from_slice(&checksum.to_be_bytes());
@@ -112,7 +118,17 @@ pub(crate) fn is_intact(value: &[u8]) -> bool {
 
 /// Whether a chunk with a valid [`header`] holds encrypted records.
 pub(crate) fn is_encrypted(value: &[u8]) -> bool {
-    value[0] == ENCRYPTED
+    matches!(value[0], ENCRYPTED | COMPRESSED_THEN_ENCRYPTED)
+}
+
+pub(crate) fn is_compressed_then_encrypted(value: &[u8]) -> bool {
+    value.first() == Some(&COMPRESSED_THEN_ENCRYPTED)
+}
+
+/// The sum of [`saved_bytes`] in a chunk of encrypted records, up to the first malformed one.
+fn saved_before_encryption(value: &[u8]) -> usize {
+    let mut reader = Reader::of_slice(value.get(CHUNK_HEADER_BYTES..).unwrap_or_default());
+    std::iter::from_fn(|| reader.borrowed("data").ok()).map(saved_bytes).sum()
 }
 
 pub(crate) fn is_compressed(value: &[u8]) -> bool {
@@ -129,8 +145,11 @@ pub(crate) fn compressed_records(value: &[u8]) -> Result<CompressedRecords<'_>, 
     CompressedRecords::parse(record_count(value), &value[CHUNK_HEADER_BYTES..])
 }
 
-/// The length of `value` once it is expanded, which buckets and extents count. A malformed chunk counts as it is.
+/// The length of `value` without compression, which buckets and extents count. A malformed chunk counts as it is.
 pub fn plain_chunk_bytes(value: &[u8]) -> usize {
+    if is_compressed_then_encrypted(value) {
+        return value.len() + saved_before_encryption(value);
+    }
     if !is_compressed(value) || header(value).is_err() {
         return value.len();
     }
@@ -244,7 +263,7 @@ impl ChunkReader {
         }
         let rest = self.value.slice(self.at..);
         let mut reader = Reader::new(&rest);
-        let is_encrypted = self.value[0] == ENCRYPTED;
+        let is_encrypted = is_encrypted(&self.value);
         let partition_key = if is_encrypted { None } else { Some(reader.string("partition key")?) };
         let data = reader.string("data")?;
         self.at += record_bytes(partition_key.as_deref(), &data);

@@ -59,6 +59,11 @@ impl StoredChunk {
         chunk::is_compressed(&self.value)
     }
 
+    /// Whether a record was compressed before its encryption. Only a gateway with its key can expand it.
+    pub fn is_compressed_then_encrypted(&self) -> bool {
+        chunk::is_compressed_then_encrypted(&self.value)
+    }
+
     /// The chunk as a gateway would store it at the feature level for compression.
     ///
     /// # Errors

@@ -5,13 +5,14 @@ use crate::call::{Call, LatestRestore, RESTORE_ENDED, RestoreInfo};
 use crate::manifest::time_of;
 use anabranch_api::{Principal, RequestContext};
 use anabranch_catalog::{
-    AdoptStream, BeginDeleteStreamByUid, BeginRestore, BeginStreamRestore, BorrowTier, CHANNELS_LEVEL, CancelRestore,
-    Command, FinishRestore, Image, Restore, RestoreError, RestoreStage, RestoreStream, STREAM_RESTORE_LEVEL, Shard,
-    ShardMap, StreamMap, StreamStatus, TokenSecret,
+    AdoptStream, BeginDeleteStreamByUid, BeginRestore, BeginStreamRestore, BorrowTier, CHANNELS_LEVEL,
+    COMPRESSED_ENCRYPTION_LEVEL, CancelRestore, Command, FinishRestore, Image, Restore, RestoreError, RestoreStage,
+    RestoreStream, STREAM_RESTORE_LEVEL, Shard, ShardMap, StreamMap, StreamStatus, TokenSecret, UPGRADE_ADVICE,
 };
 use anabranch_cluster::{BackupCall, NewShards, pack, propose, unpack};
 use anabranch_coordination::{CHANNEL_ROWS, Command as CoordinationCommand, Reply, decode};
 use anabranch_queue::{Call as QueueCall, QueueKey};
+use anabranch_shard::StoredChunk;
 use anabranch_types::limits::RETENTION_MAX;
 use anabranch_types::{AccountId, AttachmentId, ClusterId, GroupId, Region, RequestId, ShardId, StreamName, StreamUid};
 use bytes::Bytes;
@@ -37,7 +38,10 @@ impl BackupService {
         match call {
             Call::DescribeRestore => return self.describe_restore().await,
             Call::CheckKeys => return self.check_keys(&image()?).await,
-            Call::ImportChunks(uid, shard) => return self.import(uid, shard, BackupCall::ImportChunks, payload).await,
+            Call::ImportChunks(uid, shard) => {
+                self.check_chunk_formats(payload).await?;
+                return self.import(uid, shard, BackupCall::ImportChunks, payload).await;
+            }
             Call::ImportTier(uid, shard) => return self.import(uid, shard, BackupCall::ImportTier, payload).await,
             Call::CheckTier(shard) => return self.check_tier(shard, payload).await,
             Call::ReadTier(shard, read) => {
@@ -267,6 +271,25 @@ impl BackupService {
         }
         try_join_all(creations).await?;
         Ok(())
+    }
+
+    /// Rejects a `list` of chunks that an older node of this cluster could not read.
+    async fn check_chunk_formats(&self, list: &Bytes) -> Result<(), CallFailed> {
+        let has_level = || self.view.load().feature_level >= COMPRESSED_ENCRYPTION_LEVEL;
+        let is_newer = |chunks: Vec<StoredChunk>| chunks.iter().any(StoredChunk::is_compressed_then_encrypted);
+        if has_level() || !StoredChunk::read_list(list).is_ok_and(is_newer) {
+            return Ok(());
+        }
+
+        // The upgrade may just have finished through another node.
+        self.newest_map().await?;
+        if has_level() {
+            return Ok(());
+        }
+        Err(rejected(format!(
+            "records that were compressed before encryption need feature level {COMPRESSED_ENCRYPTION_LEVEL}: \
+             {UPGRADE_ADVICE}"
+        )))
     }
 
     async fn import(

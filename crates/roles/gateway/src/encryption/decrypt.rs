@@ -36,10 +36,12 @@ pub(crate) async fn decrypt_records(
     if !chunks.has_encrypted() {
         return Ok(ReadRecords::Packed { epoch: shard.epoch(), chunks });
     }
+
     let records = chunks.into_records()?.collect();
     let (decrypted, failure) = decrypt_prefix(gateway, stream, shard, holder, records).await?;
     let Some(error) = failure else { return Ok(ReadRecords::Unpacked(decrypted)) };
     let Some(last) = decrypted.last() else { return Err(error) };
+
     reply.next = last.sequence_number.counter.next();
     reply.ended = false;
     reply.millis_behind_latest = reply.millis_behind_latest.max(1);
@@ -66,6 +68,7 @@ pub(crate) async fn decrypt_prefix(
         records.truncate(index);
         error
     });
+
     let (decrypted, failure) = decrypt_all(gateway.options.memory.of(holder), shard, keys, records).await?;
     let failure = failure.map(|failure| match failure {
         DecryptFailure::NoMemory(spent) => crate::resolve::read_failed(&spent.into()),
@@ -89,6 +92,7 @@ async fn find_key(
     if keys.contains_key(&by.data_key) {
         return Ok(());
     }
+
     let stored = stored_key(gateway, stream, by.data_key).await?;
     let stored = stored.ok_or_else(|| corrupt(stream, shard, record.counter, DecryptError::Corrupt))?;
     let key = gateway.data_keys.open(&*gateway.options.kms, stream, &stored, &gateway.env).await;
@@ -105,7 +109,7 @@ async fn decrypt_all(
 ) -> Result<(Vec<Record>, Option<DecryptFailure>), ApiError> {
     let decryptor = Decryptor { shard: *shard, keys, record_keys: HashMap::new(), memory };
     let encrypted = records.iter().filter(|record| record.partition_key.is_none());
-    if encrypted.map(|record| record.data.len()).sum::<usize>() <= IN_PLACE_BYTES_MAX {
+    if encrypted.map(plaintext_len).sum::<usize>() <= IN_PLACE_BYTES_MAX {
         return Ok(decryptor.all(records));
     }
     let work = blocking(move || decryptor.all(records)).await;
@@ -167,25 +171,27 @@ impl Decryptor {
         readable: &mut Vec<Record>,
     ) -> Result<(), DecryptFailure> {
         let charge = self.memory.charge(response_cost(bytes)).map_err(DecryptFailure::NoMemory)?;
-        let mut decrypted = vec![0; bytes];
+        let mut decrypted = Vec::with_capacity(bytes);
         let mut ranges = Vec::new();
-        let mut start = 0;
         let mut corruption = None;
         for (index, record) in chunk.iter().enumerate().filter(|(_, record)| record.partition_key.is_none()) {
-            let end = start + plaintext_len(record);
-            match self.decrypt(&record.data, &mut decrypted[start..end]) {
-                Ok((data, key)) => ranges.push((start..start + data, start + data..start + data + key)),
+            let data_start = decrypted.len();
+            match self.decrypt(&record.data, &mut decrypted) {
+                Ok(data_bytes) => {
+                    let key_start = data_start + data_bytes;
+                    ranges.push((data_start..key_start, key_start..decrypted.len()));
+                }
                 Err(reason) => {
                     corruption = Some((index, DecryptFailure::Corrupt { counter: record.counter, reason }));
                     break;
                 }
             }
-            start = end;
         }
         let corruption = corruption.map(|(index, failure)| {
             chunk.truncate(index);
             failure
         });
+
         let decrypted = charge.hold(Bytes::from(decrypted));
         let mut ranges = ranges.into_iter();
         readable.extend(chunk.into_iter().map(|record| {
@@ -196,7 +202,7 @@ impl Decryptor {
         corruption.map_or(Ok(()), Err)
     }
 
-    fn decrypt(&mut self, record: &[u8], out: &mut [u8]) -> Result<(usize, usize), DecryptError> {
+    fn decrypt(&mut self, record: &[u8], out: &mut Vec<u8>) -> Result<usize, DecryptError> {
         let by = RecordKeyId::of(record)?;
         let keys = &self.keys;
         let record_key = self.record_keys.entry(by).or_insert_with(|| {

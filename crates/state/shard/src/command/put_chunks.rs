@@ -8,7 +8,7 @@
 use crate::chunk::{self, CHUNK_BYTES_MAX, CHUNK_HEADER_BYTES, ChunkError};
 use crate::codec::{Malformed, Reader};
 use crate::command::bundle::BundlePlace;
-use anabranch_types::{ENCRYPTION_OVERHEAD_BYTES, HashKey, PartitionKey, record_bytes};
+use anabranch_types::{ENCRYPTION_OVERHEAD_BYTES, HashKey, PartitionKey, record_bytes, saved_bytes};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use std::ops::Range;
 
@@ -67,8 +67,10 @@ impl PutChunks {
     fn pack_with<'a>(mut writer: ChunkWriter, records: impl Iterator<Item = PutRecordRef<'a>> + Clone) -> Self {
         let size = |record: PutRecordRef<'_>| chunk::record_bytes(record.partition_key, record.data);
         let (count, bytes) = records.clone().fold((0, 0), |(count, bytes), record| (count + 1, bytes + size(record)));
+        let encrypted = records.clone().filter(|record| record.partition_key.is_none());
+        let plain_bytes = bytes + encrypted.map(|record| saved_bytes(record.data)).sum::<usize>();
         // Two neighbouring chunks of one kind together exceed the limit of a chunk.
-        let chunks_max = 2 * bytes / (CHUNK_BYTES_MAX - CHUNK_HEADER_BYTES) + 1;
+        let chunks_max = 2 * plain_bytes / (CHUNK_BYTES_MAX - CHUNK_HEADER_BYTES) + 1;
         let mut out = BytesMut::with_capacity(bytes + chunks_max * (LENGTH_BYTES + CHUNK_HEADER_BYTES));
         let mut infos = Vec::with_capacity(count);
         for record in records {
@@ -269,6 +271,8 @@ struct OpenChunk {
     /// Where its header begins. Its length comes before that.
     start: usize,
     records: u16,
+    /// Its length without compression.
+    plain_bytes: usize,
     /// A chunk holds either encrypted or plain records.
     is_encrypted: bool,
 }
@@ -276,12 +280,10 @@ struct OpenChunk {
 impl ChunkWriter {
     pub fn push(&mut self, out: &mut BytesMut, partition_key: Option<&[u8]>, data: &[u8]) {
         let is_encrypted = partition_key.is_none();
-        let end = out.len() + chunk::record_bytes(partition_key, data);
-        if self
-            .open
-            .as_ref()
-            .is_some_and(|open| open.is_encrypted != is_encrypted || end - open.start > CHUNK_BYTES_MAX)
-        {
+        let plain_bytes = chunk::record_bytes(partition_key, data) + if is_encrypted { saved_bytes(data) } else { 0 };
+        let fits =
+            |open: &OpenChunk| open.is_encrypted == is_encrypted && open.plain_bytes + plain_bytes <= CHUNK_BYTES_MAX;
+        if !self.open.as_ref().is_none_or(fits) {
             self.end_chunk(out);
         }
 
@@ -289,9 +291,10 @@ impl ChunkWriter {
             out.put_u32(0);
             let start = out.len();
             chunk::begin(out, is_encrypted);
-            OpenChunk { start, records: 0, is_encrypted }
+            OpenChunk { start, records: 0, plain_bytes: CHUNK_HEADER_BYTES, is_encrypted }
         });
         open.records += 1;
+        open.plain_bytes += plain_bytes;
         chunk::push(out, partition_key, data);
     }
 
