@@ -36,7 +36,7 @@ impl Default for ReservedSpace {
 
 impl fmt::Debug for ReservedSpace {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("LeftFree")
+        f.write_str("ReservedSpace")
     }
 }
 
@@ -63,9 +63,10 @@ impl PullSpace {
 
     /// Reserves `bytes` if they fit in addition to the other reservations and the node's reserved space.
     pub fn reserve(&self, bytes: u64) -> Option<SpaceReservation> {
-        let others = self.reserved.fetch_add(bytes, Ordering::Relaxed);
+        let others =
+            self.reserved.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |all| all.checked_add(bytes)).ok()?;
         let kept = SpaceReservation { all: Arc::clone(&self.reserved), bytes };
-        self.disk.fits(others + bytes + self.reserved_space.bytes()).then_some(kept)
+        self.disk.fits((others + bytes).saturating_add(self.reserved_space.bytes())).then_some(kept)
     }
 
     /// Whether the node's reserved space is free now, ignoring the pulls' reservations.
