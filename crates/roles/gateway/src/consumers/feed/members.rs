@@ -109,6 +109,8 @@ impl Members {
             for id in &members {
                 let Some(member) = self.by_id.get_mut(id).filter(|member| !member.is_dismissed) else { continue };
                 if !member.push(&page, members.len() > 1, now) {
+                    // At once, because a later page would leave a gap.
+                    member.is_dismissed = true;
                     dismissed.push(*id);
                 }
                 woken.extend(member.waker.take());
