@@ -115,6 +115,7 @@ mod tests {
         let (space, most) = (PullSpace::new(ReservedSpace::default(), disk), available / 4 * 3);
         let mut first = space.reserve(most).expect("alone it fits");
         assert!(space.reserve(most).is_none());
+        assert!(space.reserve(u64::MAX).is_none() && space.reserve(u64::MAX - most).is_none());
         first.fill(most);
         drop(space.reserve(most).expect("the first reservation is used up"));
         drop(first);
