@@ -89,8 +89,9 @@ pub trait Store: Send + Sync + 'static {
     /// The scan sees one point in time. A range with `from >= to` is empty. `visit` may read from the store but must
     /// not write to it.
     ///
-    /// A bucket's keys should be `series u32 | position u64 | 6 bytes`, big-endian. An ascending scan from the lowest key
-    /// of a position to that of the next series reads only the files that it needs. It can see writes made during the call.
+    /// A bucket's keys should be `series u32 | position u64 | 6 bytes`, big-endian. A series is one shard's keys. An
+    /// ascending scan from the lowest key of a position to that of the next series reads only the files that it needs.
+    /// Unlike other scans, it can see writes made during the call.
     ///
     /// # Errors
     /// Those of [`Store::get`]. Entries visited before a read error are valid.

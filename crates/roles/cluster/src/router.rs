@@ -56,6 +56,7 @@ impl Router {
     /// Those of [`StorageNode::read`].
     pub async fn read(&self, leader: Arc<dyn StorageNode>, request: ReadRequest) -> Result<ReadReply, NodeError> {
         let remote = leader.remote_node();
+        // If the local replica and the leader are a majority, this saves the heartbeat of the leader's read barrier.
         let confirmation = remote.and(self.nodes.local()).and_then(|local| local.confirmation(request.group));
         let request = ReadRequest { confirmation, ..request };
 

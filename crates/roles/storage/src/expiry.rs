@@ -1,7 +1,13 @@
 //! Logs a group's running time, by which its records expire (docs/internals/adr/0033-running-time.md).
 //!
+//! *Running time* is the time that the group's replicas have measured on monotonic clocks. A *tick* is the log entry
+//! that adds it. By itself, neither a shutdown nor a wall clock that jumps forward expires a record.
+//!
 //! `maintenance.rs` calls [`tick_if_due`]. The leader reads the clocks, `expiry/measure.rs` turns the readings into a
 //! tick, and every replica applies that with the shard crate's `command/running_tick.rs`.
+//!
+//! A tick hides the expired records at once, and drops the buckets that hold no others. The store's next flush deletes
+//! their files. `maintenance/reclaim.rs` rewrites the buckets that other streams still need.
 
 pub(crate) mod calls;
 mod measure;

@@ -1,7 +1,10 @@
 //! The put path: admits records, proposes them, and derives each record's result.
 //!
 //! `put/admission.rs` checks the records, and `put/batches.rs` proposes them to the group. Once the entry commits,
-//! `machine.rs` applies it on every replica. `put/idempotent.rs` handles records that have identities.
+//! `machine.rs` applies it on every replica.
+//!
+//! A gateway's retry is recognised by its request id. A client's retry has a new one, and is recognised only if its
+//! records have identities. `put/idempotent.rs` handles every put that has them.
 
 mod admission;
 mod batches;
@@ -43,7 +46,7 @@ pub(crate) async fn put(
     request: Arc<PutRequest>,
     attempt: Attempt,
 ) -> Result<PutReply, NodeError> {
-    // The peer server has charged only the frame of a forwarded bundle (D16).
+    // The peer server has charged the memory budget only for the compressed size of a forwarded bundle (D16).
     let expanded_bytes = request.bundle().and_then(|bundle| bundle.received_bytes());
     let _charge = expanded_bytes.map(|bytes| host.options().memory.charge(bytes)).transpose()?;
     crate::tier::extension::before_put(host.for_tier(), &request).await?;
@@ -79,6 +82,7 @@ async fn until_readable(host: &HostedGroup, results: &[Vec<RecordResult>]) -> Re
     Ok(())
 }
 
+/// Writes records that have no identities.
 async fn write(
     host: &Arc<HostedGroup>,
     request: Arc<PutRequest>,

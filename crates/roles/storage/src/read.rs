@@ -1,5 +1,8 @@
 //! The read path. Returns only records that are committed (I5) and not expired (I11).
 //!
+//! Only committed entries reach the store, so a returned record is durable, although its put may not be acknowledged
+//! yet. A put is acknowledged only after its records are *published*: in the leader's store, and visible to scans.
+//!
 //! A read passes `read/barrier.rs`, may wait at the tip, and is admitted by `read/budget.rs`. `read/tiered.rs` chooses
 //! the copy to read. That is normally `read/own_copy.rs`, which runs `read/scan.rs`.
 
@@ -134,7 +137,7 @@ fn cut_from(shared: &SharedState, no: ShardNo, from: Counter) -> Option<RecordMa
     shared.state.read().shard_by_no(no)?.cut.filter(|cut| from <= cut.counter)
 }
 
-/// Marks the gap. The reply can have trimmed records if its scan preceded the trim, or ran on a lagging replica.
+/// Moves `reply` past the trimmed records. It can have some if its scan preceded the trim, or ran on a lagging replica.
 fn pass_over(reply: &mut ReadReply, cut: RecordMark) -> Result<(), NodeError> {
     if reply.records.first().is_some_and(|first| first.counter <= cut.counter) {
         let records = std::mem::take(&mut reply.records).into_records()?;

@@ -51,7 +51,7 @@ pub struct GroupState {
     pub(crate) applied: u64,
     pub(crate) generation: u8,
     pub(crate) policy: Option<Policy>,
-    /// Only ticks advance it. No new record is dated before it.
+    /// Only ticks advance it. It can fall if a clock was ahead. No new record is dated before it.
     pub(crate) trim_clock: Timestamp,
     pub(crate) running: RunningTime,
     /// [`Shard::trimmed`] covers the records that expired after their stream had this horizon. Not stored.
@@ -138,7 +138,8 @@ impl GroupState {
         self.digest.0
     }
 
-    /// The recovery generation; 0 before `Init`.
+    /// The highest part of new counters; 0 before `Init`. A recovery or a restore raises it, so that new records sort
+    /// last even if log indexes repeat.
     pub fn generation(&self) -> u8 {
         self.generation
     }
@@ -148,7 +149,8 @@ impl GroupState {
         self.policy.as_ref()
     }
 
-    /// The time of the last tick.
+    /// The replicated time by which records expire, normally that of the last tick. A [`Trim`](crate::Trim) is a
+    /// client's request, and does not move it.
     pub fn trim_clock(&self) -> Timestamp {
         self.trim_clock
     }

@@ -236,6 +236,8 @@ impl RaftLogStorage<RaftTypes> for LogStorage {
         Ok(self.log.state().committed.map(to_raft_log_id))
     }
 
+    /// Returns once the entries are queued. `callback` runs after their sync, and only then does this replica count
+    /// towards the majority that commits them.
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<RaftTypes>) -> Result<(), io::Error>
     where
         I: IntoIterator<Item = RaftEntry> + OptionalSend,

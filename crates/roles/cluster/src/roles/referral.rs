@@ -76,7 +76,7 @@ pub struct GrantedRead {
     pub is_for_feed: bool,
 }
 
-/// Whether the simulator has planted that bug.
+/// False unless the simulator has planted the bug of trusting a zone's replica to be up to date.
 pub(crate) fn trusts_zone_replica() -> bool {
     #[cfg(feature = "planted-bugs")]
     return anabranch_runtime::planted::is_planted(anabranch_runtime::planted::Bug::TrustsZoneReplica);

@@ -72,7 +72,8 @@ pub struct PutItem {
     pub shard: ShardKey,
     /// Its records, at least one unless the request is a lookup.
     pub records: PutChunks,
-    /// The identity of each record (I13). Either all items of a request have them, or none.
+    /// The identity of each record, by which a client's retry is recognised (I13). Either all items of a request have
+    /// them, or none.
     pub ids: Vec<RecordId>,
 }
 
@@ -80,9 +81,10 @@ pub struct PutItem {
 #[derive(Debug, Clone)]
 pub struct PutRequest {
     pub group: GroupId,
-    /// Stays the same however often the call is retried (I12).
+    /// The same in all of the router's attempts, so that the group applies only one (I12). A client's retry has a new
+    /// id, and so do records that the gateway routes again.
     pub request_id: RequestId,
-    /// When the client's call arrived. A retry older than the deduplication window fails (I12).
+    /// When the gateway built this request. A retry older than the deduplication window fails (I12).
     pub issued: Timestamp,
     /// One per shard.
     pub items: Vec<PutItem>,
@@ -304,7 +306,8 @@ pub struct StateHash {
 /// [`StorageNode::report`], [`StorageNode::state_hash`], [`StorageNode::digests`],
 /// [`StorageNode::wall_times`] and [`StorageNode::query_metrics`].
 ///
-/// `anabranch-storage` implements it for this node, and `wire/client/remote_storage.rs` for other nodes.
+/// `anabranch-storage` implements it for this node, and `wire/client/remote_storage.rs` for other nodes. Remote puts
+/// and reads arrive in `wire/server/`: in `put_streams.rs`, `read_streams.rs` or `role_calls.rs`.
 pub trait StorageNode: Send + Sync + 'static {
     storage_calls!(trait_methods);
 

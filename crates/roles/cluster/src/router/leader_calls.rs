@@ -212,6 +212,7 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
         let transfer = Duration::from_secs(bytes as u64 / WRITE_BYTES_PER_SECOND_MIN).min(TRANSFER_MAX);
         let written = self.search(group, deadline, AttemptLimit::Transfer(transfer), operation).await?;
 
+        // A recovery may have removed this node and the leader while both were paused. The write would then be lost.
         if let Some(links) = &self.links {
             links.confirm_membership().await?;
         }

@@ -1,4 +1,6 @@
-//! GetRecords.
+//! GetRecords: decrypts the iterator, reads from its position and issues the next iterator.
+//!
+//! The read continues in `shard_calls.rs`, and then in `read.rs` of `anabranch-storage` on the group's leader.
 
 use super::get_shard_iterator::known_shard;
 use super::parking;

@@ -1,6 +1,9 @@
 //! Gives records their identities, and finds those that an earlier attempt stored in a shard that has closed since
 //! (I13).
 //!
+//! An identity is a writer and a number, from the frontend's [`Numbering`]. Unlike a request id, it stays the same when
+//! the client retries. A group keeps the identities of recently stored records as *receipts*.
+//!
 //! A map shows a child only after its parents are sealed. Their receipts are then final, so a record that no ancestor
 //! has can be stored only in the shard that it is sent to now.
 //!
@@ -47,7 +50,7 @@ pub(super) type Found = (usize, ShardId, RecordResult);
 
 /// Queries every ancestor of the records' shards that closed within the window. Usually there is none.
 /// `former` has a further hash key to follow for each of `records`, or is empty. `with_open` also queries their
-/// open shards, for a put that will not be sent.
+/// open shards, for a put that will not be sent because the stream has reached its cap.
 ///
 /// # Errors
 /// The first failure of a lookup. None of the records may then be written.
@@ -80,6 +83,7 @@ pub(super) async fn find_stored(
         let items = shards.iter().map(item).collect();
         // A put that will not be sent needs no fence.
         let routed_by = (!with_open).then(|| RoutedBy::of(map));
+        // A put without records is a lookup. Its request id is not recorded, and `Closed` means "not found".
         let request = Arc::new(PutRequest { group, request_id: RequestId(0), issued: now, items, routed_by });
 
         let call = |node: Arc<dyn StorageNode>| {

@@ -1,7 +1,7 @@
 //! Frees the space of deleted and expired records whose bucket other streams still need.
 //!
 //! Each replica rewrites its own copy of such a bucket. That removes only permanently invisible records, so it needs no
-//! log entry. docs/operations/disks.md states the resulting guarantee.
+//! log entry. A closed bucket is due once a tenth of it is garbage (docs/operations/disks.md).
 
 use crate::error::store_failed;
 use crate::hosted_group::HostedGroup;

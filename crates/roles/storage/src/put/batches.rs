@@ -337,7 +337,7 @@ async fn propose_entry(
     host.puts().batches.state.lock().last_progress = host.monotonic();
     let proposed = proposed.map_err(|error| host.propose_failed(error))?;
     if proposed.outcome == FROZEN_OUTCOME {
-        // A freeze has overtaken the entry. The callers retry, and are held until the verdict.
+        // A group split froze the group first, so the entry had no effect. Retries wait until the split ends.
         return Err(NodeError::NotLeader { group: host.id(), leader: None });
     }
     metrics::put_entries().increment(1);

@@ -1,4 +1,5 @@
-//! Lets the continued reads of streaming readers share a read barrier.
+//! The read barrier: a majority confirms that this replica still leads. A read that does not wait, such as GetRecords,
+//! always passes its own. The continued reads of streaming readers share one.
 //!
 //! Applied state is committed on every replica, so records, positions and shard ends need no barrier (I5). The barrier
 //! proves that a reply at the tip lacks no acknowledged record, and it sends the readers of a deposed leader elsewhere.
@@ -51,8 +52,8 @@ pub(super) async fn pass_or_share(host: &HostedGroup, term: u64, may_share: bool
     Ok(())
 }
 
-/// Whether an earlier read of the same reader has passed a barrier. Follow starts with a read that does not wait, and a
-/// subscription gets its slot after a barrier. Only a barrier proves that a shard is absent.
+/// Whether an earlier read of the same reader has passed a barrier. A gRPC Follow call starts with a read that does not
+/// wait, and a subscription gets its slot after a barrier. Only a barrier proves that a shard is absent.
 fn is_continued(host: &HostedGroup, term: u64, request: &ReadRequest) -> bool {
     if request.wait_max.is_zero() {
         return false;

@@ -1,4 +1,6 @@
-//! The leader's part of a read that a follower serves: the barrier and the limits (I5, I8).
+//! The leader's part of a read that a follower serves: the barrier and the limits.
+//!
+//! Only the leader can prove that a read is not stale (I5), and only it keeps the shard's budget (I8).
 
 use super::backlog::Backlog;
 use super::{ClientRead, ReadBudget, count_served, cut_from};

@@ -1,4 +1,4 @@
-//! Extends the rows that are older than the store.
+//! Adds to a shard's tier row the uploaded objects that a recovery or a restore has made it forget.
 //!
 //! A recovery marks its rows as stale. A restored directory looks like any other, so a single node lists each folder at
 //! its start, and marks the rows that lack objects. So does a leader whose upload meets other records.
@@ -97,10 +97,12 @@ pub(crate) fn must_wait(replica: TierReplica<'_>, key: ShardKey, from: Counter) 
     state.shard(key.stream, key.shard).is_some_and(|shard| state.awaits_extension(shard, from))
 }
 
+/// Waits while a read at `from` could skip records that are in the tier but not yet in the shard's row.
 pub(crate) async fn before_read(replica: TierReplica<'_>, key: ShardKey, from: Counter) -> Result<(), NodeError> {
     wait_while(replica, || must_wait(replica, key, from)).await
 }
 
+/// Waits for the listings after a single node's start. If it was restored, it could reuse the counters in the tier.
 pub(crate) async fn before_put(replica: TierReplica<'_>, request: &PutRequest) -> Result<(), NodeError> {
     wait_while(replica, || {
         is_holding(replica) && request.items.iter().any(|item| replica.unlisted().contains(item.shard))

@@ -39,7 +39,8 @@ pub const PUT_RECORDS_MAX: u32 = 65_535;
 pub struct Put {
     /// The leader's clock when it packed the entry.
     pub arrival: Timestamp,
-    /// Whether requests are deduplicated at the request floor if that is later than `arrival`.
+    /// Whether a request's age is measured at [`GroupState::requests_from`] if that is later than `arrival`. A clock
+    /// that was ahead can leave that time in the future, where it would reject every request.
     pub has_future_floor: bool,
     /// Set if records can have identities.
     pub receipts: Option<ReceiptLimits>,
@@ -174,6 +175,9 @@ struct Entry {
 
 impl PutItem {
     /// Assigns the records' counters and arrival time, and adds their chunks to the shard's open bucket.
+    ///
+    /// A counter comes from the entry's log index, so all replicas assign the same one. The gateway turns it into the
+    /// sequence number.
     fn apply(self, state: &mut GroupState, entry: &mut Entry, effects: &mut Effects) -> ItemOutcome {
         let start = Counter::new(state.generation, entry.log_index, 0);
         let dates_from = state.dates_from(self.shard);

@@ -23,7 +23,8 @@ use std::time::Duration;
 const FUTURE_RECORDS: u8 = 1;
 const CONFIRMATION: u8 = 2;
 
-/// Sets the group's trim clock, in either direction, and expires the records that are old by both measures.
+/// Sets the group's trim clock, in either direction, and expires the records that are older than their retention both
+/// by that clock and by running time.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RunningTick {
     /// The time that a majority of clocks has reached.

@@ -4,8 +4,8 @@
 //! kind u8 = 5 | version u8 = 1 or 2 | now ms u48
 //! ```
 //!
-//! These versions trust their time, so a leader logs only what a majority of nodes has proven (D5). They no longer move
-//! the clock after the first [`RunningTick`](crate::RunningTick).
+//! These versions trust their time, so a leader logs only what a majority of nodes has seen pass (D5). They no longer
+//! move the clock after the first [`RunningTick`](crate::RunningTick), which uses this code to drop buckets.
 
 use crate::codec::{Malformed, Reader, Writer};
 use crate::command;

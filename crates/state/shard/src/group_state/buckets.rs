@@ -68,6 +68,7 @@ impl Buckets {
         open.or_else(|| self.closed.get(self.closed.binary_search_by_key(&id, |bucket| bucket.id).ok()?))
     }
 
+    /// Whether extents describe the bucket. Only a bucket from before `EnableExtents` can be unindexed.
     pub(crate) fn is_indexed(&self, id: BucketId) -> bool {
         self.indexed_from.is_some_and(|from| id >= from)
     }

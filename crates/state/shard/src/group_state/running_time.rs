@@ -5,8 +5,9 @@
 //!   | each: tick u64 | age ms u48 | length ms u48 | stepped ms u48
 //! ```
 //!
-//! No record is dated before the trim clock. A stream's horizon is the clock's value of one retention of running time
-//! ago, so no record expires young (I11). Apply depends on the constants here, so changing one needs a new command.
+//! No record is dated before the trim clock. A stream's horizon, [`Stream::visible_from`], is that clock minus the
+//! retention and minus the gaps that are younger than the retention. A record thus lives for a whole retention of
+//! running time (I11). Apply depends on the constants here, so changing one needs a new command.
 
 use crate::chunk_key::ShardNo;
 use crate::codec::{Malformed, Reader};

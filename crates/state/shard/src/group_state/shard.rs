@@ -54,7 +54,7 @@ pub struct Shard {
     pub cut: Option<RecordMark>,
     /// Its objects, once an upload has begun.
     pub tier: Option<Box<TierRow>>,
-    /// The last record of the extents that this replica has removed since it was loaded. Not stored.
+    /// The last record of the extents that have expired since this replica was loaded. Unrelated to `cut`. Not stored.
     pub(crate) trimmed: Option<Counter>,
 }
 
