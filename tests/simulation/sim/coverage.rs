@@ -54,6 +54,7 @@ const PATHS: &[(&str, &[&str])] = &[
     ("repairs of failing objects", &["uploaded an object to the tier again", "the store serves other objects"]),
     ("consecutive bad objects", &["the store damages an object", "follows_another=true"]),
     ("trims of a tiered stream", &["the client trimmed a tiered stream"]),
+    ("puts of merged calls", &["calls were merged into one put"]),
     ("puts that a cap throttled", &["a put to the trimmed stream was throttled", "has reached its cap"]),
 ];
 

@@ -232,8 +232,15 @@ impl SimulatedNode {
         hosting.start_all().await?;
         work.tasks.spawn("hosting", OnFailure::ShutDown, hosting.follow());
         metadata.start_controllers(&service).await;
-        let gateway =
-            || Gateway::new(view.clone(), router.clone(), Arc::clone(&catalog), work.clone(), gateway_options(env));
+        let gateway = || {
+            Gateway::new(
+                view.clone(),
+                router.clone(),
+                Arc::clone(&catalog),
+                work.clone(),
+                gateway_options(env, &self.plan),
+            )
+        };
         let serving = Arc::new(Serving {
             env: env.clone(),
             node: identity.node,
@@ -501,10 +508,19 @@ impl SimulatedNode {
 }
 
 /// All nodes share one key file. Subscriptions are short, so that consumers often resume on another node.
-fn gateway_options(env: &Env) -> GatewayOptions {
+fn gateway_options(env: &Env, plan: &Plan) -> GatewayOptions {
     let kms = Arc::new(KeyFile::new(PathBuf::from(KEY_FILE), Arc::clone(&env.random)));
     let channel_buckets = vec![BUCKET.parse().expect("a valid bucket")];
-    GatewayOptions { kms, channel_buckets, subscription_duration: SUBSCRIPTION_DURATION, ..GatewayOptions::default() }
+    let mut options = GatewayOptions {
+        kms,
+        channel_buckets,
+        subscription_duration: SUBSCRIPTION_DURATION,
+        ..GatewayOptions::default()
+    };
+    if plan.merges_calls {
+        options.merging.call_records_min = 1;
+    }
+    options
 }
 
 fn planted_in_log() -> Option<anabranch_walog::Bug> {

@@ -85,6 +85,8 @@ pub struct Plan {
     /// Whether nodes report that they enforce the shard limits, which keeps up to eight shards in one group. No put is
     /// throttled either way.
     pub reports_limits: bool,
+    /// Whether gateways merge calls of any size.
+    pub merges_calls: bool,
     /// The initial shard count.
     pub shards: u32,
     /// Whether shards are split and merged.
@@ -167,6 +169,8 @@ impl Plan {
             first_level: if seed % 11 < 2 { EXTENTS_LEVEL - 1 } else { FEATURE_LEVEL },
             deletes_streams: seed % 13 < 4,
             reports_limits,
+            // As with `has_queue`, the seeds of `seeds.txt` stay as they are.
+            merges_calls: matches!(seed % 23, 2..=4 | 9 | 10 | 13..=16),
             // With limits, a stream should start near the size at which it stops being small.
             shards: rng.random_range(1..=6) + if reports_limits { 3 } else { 0 },
             reshards: seed.is_multiple_of(2),

@@ -78,6 +78,11 @@ fn is_ours(target: &str) -> bool {
     target.starts_with("anabranch") || target.starts_with(env!("CARGO_CRATE_NAME"))
 }
 
+/// Whether one of our events is kept and counted without a full trace. Merging is too frequent to log above DEBUG.
+fn is_kept(metadata: &Metadata<'_>) -> bool {
+    *metadata.level() <= Level::INFO || metadata.target().ends_with("::merging")
+}
+
 /// The tracing subscriber that writes a [`Trace`].
 struct Listener(Trace);
 
@@ -95,7 +100,7 @@ impl Subscriber for Listener {
         }
         let is_full = self.inner().state.lock().out.is_some();
         if is_ours(target) {
-            return level <= if is_full { Level::DEBUG } else { Level::INFO };
+            return is_kept(metadata) || (is_full && level <= Level::DEBUG);
         }
         target.starts_with("turmoil") && is_full
     }
@@ -125,7 +130,7 @@ impl Subscriber for Listener {
         if let Some(out) = &mut state.out {
             drop(writeln!(out, "{text}"));
         }
-        if is_ours(target) && *event.metadata().level() <= Level::INFO {
+        if is_ours(target) && is_kept(event.metadata()) {
             state.coverage.count(&text);
             if state.last.len() == KEPT_LINES {
                 state.last.pop_front();

@@ -48,7 +48,7 @@ impl GroupId {
     pub const METADATA: GroupId = GroupId(0);
 }
 
-/// Identifies one client call through all of its internal retries (I12).
+/// Identifies a request through the router's retries, so that a group applies it once (I12).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u128);
 

@@ -136,6 +136,8 @@ struct Probed {
     /// When the first probe with the same outcome began.
     since: Monotonic,
     round_trips: VecDeque<Duration>,
+    /// The shortest round trip since the last failure.
+    fastest: Option<Duration>,
 }
 
 impl Probed {
@@ -184,12 +186,20 @@ impl Vitals {
         let mut peers = self.peers.lock();
         let continued = peers.remove(&node).filter(|probed| probed.last.is_some() == probe.is_some());
         let since = continued.as_ref().map_or(began, |probed| probed.since);
+        let earlier = continued.as_ref().and_then(|probed| probed.fastest);
+        let fastest = earlier.into_iter().chain(probe.as_ref().map(|probe| probe.round_trip)).min();
+
         let mut round_trips = continued.map(|probed| probed.round_trips).unwrap_or_default();
         if let Some(probe) = &probe {
             round_trips.push_front(probe.round_trip);
             round_trips.truncate(ROUND_TRIPS_KEPT);
         }
-        peers.insert(node, Probed { last: probe, since, round_trips });
+        peers.insert(node, Probed { last: probe, since, round_trips, fastest });
+    }
+
+    /// The round trip to the farthest peer that responds, without the delays of busy CPUs.
+    pub(crate) fn network_round_trip(&self) -> Duration {
+        self.peers.lock().values().filter_map(|probed| probed.fastest).max().unwrap_or_default()
     }
 
     pub(crate) fn forget(&self, node: NodeId) {

@@ -9,6 +9,7 @@ use crate::monitoring::{ShardMeters, sources_in};
 use crate::queue_records::QueueWatches;
 use crate::records::cap::Caps;
 use crate::records::failure_log::FailureLog;
+use crate::records::merging::{MergeOptions, MergeQueues};
 use crate::records::pacing::Pacing;
 use crate::refresh::Refresh;
 use crate::resolve::{node_failed, read_failed};
@@ -38,6 +39,7 @@ pub struct GatewayOptions {
     pub read_timeout: Duration,
     /// The record bytes that may be in flight to one stalled group, or to all slow groups together (D16).
     pub group_bytes_max: usize,
+    pub merging: MergeOptions,
     /// The only region that a request's ARN may name. `None` accepts all regions.
     pub region: Option<Region>,
     /// Consumers per stream.
@@ -66,7 +68,7 @@ pub struct GatewayOptions {
     pub kms: Arc<dyn Kms>,
     /// Saves disk space, but a stored record's length then depends on its content.
     pub compresses_before_encryption: bool,
-    /// Reaches the other gateways, to check that they have a master key.
+    /// Reaches the other gateways, to check that they have a master key. It also knows their distance.
     pub peers: Option<PeerLinks>,
     /// Where channels may write.
     pub channel_buckets: Vec<PermittedBucket>,
@@ -86,6 +88,7 @@ impl Default for GatewayOptions {
             put_timeout: timeout,
             read_timeout: timeout,
             group_bytes_max: usize::MAX,
+            merging: MergeOptions::for_cores(1),
             region: None,
             consumers_max: limits::CONSUMERS_PER_STREAM_MAX,
             shards_max: limits::SHARDS_PER_ACCOUNT_MAX,
@@ -134,6 +137,7 @@ pub struct GatewayState {
     pub(crate) metadata: Arc<dyn MetadataNode>,
     refresh: Refresh,
     pub(crate) pacing: Pacing,
+    pub(crate) merge_queues: MergeQueues,
     pub(crate) caps: Caps,
     pub(crate) failures: FailureLog,
     pub(crate) meters: ShardMeters,
@@ -168,6 +172,7 @@ impl Gateway {
             metadata,
             refresh: Refresh::default(),
             pacing: Pacing::new(options.group_bytes_max, env.pools.pressure("group_backlog", PoolUnit::Bytes)),
+            merge_queues: MergeQueues::default(),
             caps: Caps::default(),
             failures: FailureLog::default(),
             meters: ShardMeters::default(),

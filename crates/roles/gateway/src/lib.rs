@@ -42,3 +42,4 @@ pub use call_rates::{CallsPerSecond, NoCallRate};
 pub use delivery::{ChannelHandle, ChannelRead};
 pub use encryption::record_format::data_key_of;
 pub use gateway::{Gateway, GatewayOptions};
+pub use records::merging::MergeOptions;

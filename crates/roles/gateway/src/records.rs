@@ -8,6 +8,7 @@ pub(crate) mod failure_log;
 pub(crate) mod get_records;
 pub(crate) mod get_shard_iterator;
 mod identities;
+pub(crate) mod merging;
 pub(crate) mod pacing;
 pub(crate) mod parking;
 mod plaintext;
@@ -16,6 +17,7 @@ pub(crate) mod put_records;
 pub(crate) mod resume;
 pub(crate) mod route;
 pub(crate) mod routes;
+pub(crate) mod send;
 
 pub(crate) use get_records::get_records;
 pub(crate) use get_shard_iterator::get_shard_iterator;

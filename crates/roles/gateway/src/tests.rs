@@ -10,6 +10,7 @@ mod fan_out;
 mod group_splits;
 mod idempotence;
 mod leader;
+mod merging;
 mod monitoring;
 mod on_demand;
 mod paging;

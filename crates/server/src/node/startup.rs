@@ -14,7 +14,7 @@ use crate::listeners::Bound;
 use anabranch_backup::RestoredMark;
 use anabranch_catalog::PlacementOptions;
 use anabranch_cluster::ViewWatch;
-use anabranch_gateway::{Gateway, GatewayOptions};
+use anabranch_gateway::{Gateway, GatewayOptions, MergeOptions};
 use anabranch_kms::Kms;
 use anabranch_metadata::{CatalogMachine, FirstNode, ListedPeers, Metadata};
 use anabranch_metric_store::MetricStore;
@@ -246,6 +246,7 @@ impl Startup<'_> {
         let memory = &self.node.memory;
         let options = GatewayOptions {
             group_bytes_max: memory.stalled_group_bytes_max(),
+            merging: MergeOptions::for_cores(crate::workers::own_cores()),
             region: config.region.clone(),
             consumers_max: config.quotas.consumers_per_stream,
             shards_max: config.quotas.shards,

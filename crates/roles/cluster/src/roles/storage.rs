@@ -77,7 +77,7 @@ pub struct PutItem {
     pub ids: Vec<RecordId>,
 }
 
-/// Records of one client call for one group. The gateway calls this a part.
+/// Records for one group, of one client call or of several merged ones. The gateway calls this a part.
 #[derive(Debug, Clone)]
 pub struct PutRequest {
     pub group: GroupId,

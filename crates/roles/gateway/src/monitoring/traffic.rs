@@ -1,9 +1,10 @@
 //! Turns each call into samples of the `AWS/Kinesis` metrics. Shard-level samples also go to the shard meters.
 
 use crate::gateway::Gateway;
+use crate::records::send::SentPart;
 use anabranch_api::{Operation, SubscribeToShardEvent};
 use anabranch_catalog::StreamMap;
-use anabranch_cluster::{NodeError, PutReply, PutRequest, ReadReply, RecordResult};
+use anabranch_cluster::{NodeError, ReadReply, RecordResult};
 use anabranch_metric_store::{KinesisMetric as Metric, Minute, Scope};
 use anabranch_types::{ConsumerArn, Monotonic, ShardId, ShardMetric};
 
@@ -42,7 +43,7 @@ impl PutMeter {
     }
 
     /// No shard counts them, because more shards would not help.
-    pub fn count_overloaded(&mut self, records: u64) {
+    fn count_overloaded(&mut self, records: u64) {
         self.throttled += records;
         anabranch_cluster::metrics::overload_throttled(records);
     }
@@ -53,12 +54,18 @@ impl PutMeter {
     }
 
     /// Counts one group's share of the call.
-    pub fn count(&mut self, gateway: &Gateway, map: &StreamMap, request: &PutRequest, reply: &PutReply) {
-        for (item, results) in request.items.iter().zip(&reply.results) {
+    pub fn count(&mut self, gateway: &Gateway, map: &StreamMap, part: &SentPart) {
+        let mut results = match &part.results {
+            Ok(results) => results.iter(),
+            Err(error) if error.is_overloaded() => return self.count_overloaded(part.records.len() as u64),
+            Err(_) => return,
+        };
+
+        for of_shard in part.records.chunk_by(|one, next| one.shard == next.shard) {
             let mut bytes = 0;
             let mut stored = 0;
             let mut throttled = 0;
-            for (record, result) in item.records.infos().iter().zip(results) {
+            for (record, result) in of_shard.iter().zip(&mut results) {
                 match result {
                     RecordResult::Stored { .. } => {
                         bytes += record.counted_bytes;
@@ -74,7 +81,7 @@ impl PutMeter {
                 (ShardMetric::IncomingRecords, stored),
                 (ShardMetric::WriteProvisionedThroughputExceeded, throttled),
             ];
-            record_shard(gateway, map, item.shard.shard, &samples);
+            record_shard(gateway, map, of_shard[0].shard, &samples);
 
             self.bytes += bytes;
             self.stored += stored;

@@ -17,6 +17,7 @@ pub(super) async fn split(
     records: &mut Vec<IndexedRecord>,
     ids: &[RecordId],
     request_id: RequestId,
+    small_item_bytes: usize,
 ) -> Vec<Part> {
     let issued = gateway.now();
     let level = gateway.view.load().feature_level;
@@ -29,7 +30,7 @@ pub(super) async fn split(
             let map = Arc::clone(map);
             let records = Arc::clone(&lent);
             let ids = ids.to_vec();
-            move || route::split(&map, &records, &ids, request_id, issued, level)
+            move || route::split(&map, &records, &ids, request_id, issued, level, small_item_bytes)
         };
         let parts = blocking(work).await;
         *records = Arc::unwrap_or_clone(lent);
@@ -39,5 +40,5 @@ pub(super) async fn split(
         }
     }
 
-    route::split(map, records, ids, request_id, issued, level)
+    route::split(map, records, ids, request_id, issued, level, small_item_bytes)
 }

@@ -11,12 +11,11 @@
 //! open, so their leaders first fence the attempts that were routed before the change.
 
 use super::route::IndexedRecord;
+use super::send::put_by_leader;
 use crate::gateway::Gateway;
 use anabranch_api::{Numbering, RequestContext};
 use anabranch_catalog::{IDEMPOTENCE_LEVEL, Shard, StreamMap};
-use anabranch_cluster::{
-    Attempt, NodeError, PutChunks, PutItem, PutRequest, RecordResult, RoutedBy, ShardKey, StorageNode, ViewWatch,
-};
+use anabranch_cluster::{NodeError, PutChunks, PutItem, PutRequest, RecordResult, RoutedBy, ShardKey, ViewWatch};
 use anabranch_types::{
     GroupId, HashKey, IDEMPOTENCE_WINDOW_MAX, Monotonic, RecordId, RequestId, ShardId, Timestamp, WriterId,
 };
@@ -86,11 +85,8 @@ pub(super) async fn find_stored(
         // A put without records is a lookup. Its request id is not recorded, and `Closed` means "not found".
         let request = Arc::new(PutRequest { group, request_id: RequestId(0), issued: now, items, routed_by });
 
-        let call = |node: Arc<dyn StorageNode>| {
-            let request = Arc::clone(&request);
-            async move { node.put(request, Attempt::First).await }
-        };
-        let reply = gateway.router.call(group, deadline, call).await?;
+        // Its results are acknowledgements, so they need the checks of a put.
+        let (reply, _) = put_by_leader(gateway, &request, deadline, 0).await?;
 
         let mut found = Vec::new();
         for ((shard, positions), results) in shards.into_iter().zip(reply.results) {

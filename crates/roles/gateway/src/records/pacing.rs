@@ -124,6 +124,11 @@ impl Pacing {
         self.calls.lock().is_within_part(holder, 0, self.bytes_max / RESERVE_DIVISOR)
     }
 
+    /// Whether the open calls hold so much memory that none should wait.
+    pub fn is_short(&self) -> bool {
+        self.calls.lock().total() > self.bytes_max
+    }
+
     fn of(&self, group: GroupId) -> Arc<GroupPacing> {
         Arc::clone(self.groups.lock().entry(group).or_insert_with(GroupPacing::new))
     }
@@ -158,8 +163,7 @@ impl Pacing {
         within: Duration,
     ) -> Result<Slot, NodeError> {
         let pacing = self.of(group);
-        let is_short = self.calls.lock().total() > self.bytes_max;
-        if is_short && pacing.is_slow_for(bytes) && !self.holds_little(holder) {
+        if self.is_short() && pacing.is_slow_for(bytes) && !self.holds_little(holder) {
             return Err(self.reject(group, || self.calls.lock().list()));
         }
 

@@ -2,12 +2,12 @@
 //! shows the new group of a moved shard, or replaces their stale routing.
 //!
 //! A parked put keeps its records and its backlog permit, which bounds the parked bytes. Parked calls resume
-//! concurrently and in no order. docs/internals/adr/0010-resharding.md explains why.
+//! concurrently, because none has been acknowledged, so they have no order to keep.
 
 use super::pacing::BacklogPermit;
-use super::route::Part;
+use super::send::SentPart;
 use anabranch_catalog::StreamMap;
-use anabranch_cluster::{NodeError, PutReply, RecordResult, ViewWatch};
+use anabranch_cluster::{NodeError, RecordResult, ViewWatch};
 use anabranch_types::{GroupId, ShardId, StreamUid};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,21 +17,21 @@ use std::time::Duration;
 #[derive(Default)]
 pub(super) struct Unrouted {
     pub positions: BTreeSet<usize>,
-    pub permits: Vec<BacklogPermit>,
     /// The shards that rejected records as closed, each with the group that reported it.
+    permits: Vec<Arc<BacklogPermit>>,
     closed: BTreeSet<(ShardId, GroupId)>,
 }
 
 impl Unrouted {
-    pub fn add(&mut self, part: &Part, reply: Result<&PutReply, &NodeError>) {
-        if reply.is_err_and(NodeError::is_stale_routing) {
-            self.positions.extend(part.positions.iter().flatten());
+    pub fn add(&mut self, part: SentPart) {
+        self.permits.extend(part.parked);
+        if part.results.as_ref().is_err_and(NodeError::is_stale_routing) {
+            self.positions.extend(part.records.iter().map(|record| record.position));
         }
-        let Ok(reply) = reply else { return };
-        for ((item, positions), results) in part.request.items.iter().zip(&part.positions).zip(&reply.results) {
-            for (position, _) in positions.iter().zip(results).filter(|(_, result)| **result == RecordResult::Closed) {
-                self.closed.insert((item.shard.shard, part.request.group));
-                self.positions.insert(*position);
+        for (record, result) in part.records.iter().zip(part.results.unwrap_or_default()) {
+            if result == RecordResult::Closed {
+                self.closed.insert((record.shard, part.group));
+                self.positions.insert(record.position);
             }
         }
     }

@@ -1,11 +1,13 @@
 //! PutRecords: splits the records by group, sends the parts concurrently and merges their results.
 //!
-//! Each part continues in [`StorageNode::put`] on its group's leader, which `anabranch-storage` implements.
+//! A large call's parts can wait for those of other calls in `merging.rs`. Each part then goes through `send.rs` to
+//! `StorageNode::put` on its group's leader, which `anabranch-storage` implements.
 
-use super::pacing::BacklogPermit;
+use super::cap::CappedStream;
 use super::parking::Unrouted;
-use super::route::{IndexedRecord, Part};
-use super::{cap, compression, distribution, identities, plaintext};
+use super::route::{IndexedRecord, Part, SMALL_ITEM_BYTES, plain_bytes_max};
+use super::send::{SentPart, lost_majority, send};
+use super::{cap, compression, distribution, identities, merging};
 use crate::encryption;
 use crate::gateway::Gateway;
 use crate::monitoring::{PutMeter, record_rejected_put};
@@ -15,7 +17,7 @@ use anabranch_api::{
     RequestContext, StreamSelector, messages,
 };
 use anabranch_catalog::StreamMap;
-use anabranch_cluster::{Attempt, NodeError, PutReply, PutRequest, RecordResult, StorageNode};
+use anabranch_cluster::{NodeError, RecordResult};
 use anabranch_runtime::Holder;
 use anabranch_types::{
     AccountId, GroupId, HashKey, Monotonic, RecordId, RequestId, SequenceNumber, ShardEpoch, ShardId, limits,
@@ -62,45 +64,39 @@ pub(crate) async fn put(
     entries: Vec<PutEntry>,
     meter: &mut PutMeter,
 ) -> Result<Vec<PutResult>, ApiError> {
-    let holder = Holder::Stream(map.stream.uid);
     let bytes = entries.iter().map(|entry| entry.data.len() + entry.partition_key.as_bytes().len()).sum();
-    let _open = gateway.pacing.open_call(holder.clone(), bytes);
+    let _open = gateway.pacing.open_call(Holder::Stream(map.stream.uid), bytes);
     let mut put = Put::prepare(gateway, context, map, entries).await?;
     #[cfg(feature = "planted-bugs")]
     planted::use_writer_as_request_id(&mut put);
-    let capped = cap::admit(gateway, &put.map).await;
+    let cap_admission = cap::admit(gateway, &put.map).await;
 
     loop {
-        let former = distribution::apply(gateway, &put.map, &put.keys, &put.ids, &mut put.records);
-        match put.skip_stored(&former, capped.is_err(), meter).await {
+        let former_hash_keys = distribution::apply(gateway, &put.map, &put.keys, &put.ids, &mut put.records);
+        match put.skip_stored(&former_hash_keys, cap_admission.is_err(), meter).await {
             Ok(()) => {}
-            Err(error) if put.can_fail => return Err(ancestor_failed(&error)),
+            Err(error) if put.can_fail => return Err(lookup_failed(&error)),
             // The records keep the error of the previous iteration.
             Err(_) => break,
         }
 
         // Not before the lookup: an earlier attempt may have stored the record while the stream was `AUTO`.
         put.reject_keyless(operation).inspect_err(|_| meter.mark_invalid())?;
-        if let Err(error) = &capped {
+        if let Err(error) = &cap_admission {
             put.records.iter().for_each(|(position, _)| put.results[*position] = Some(Err(error.clone())));
             meter.count_capped(put.records.len() as u64);
             break;
         }
 
-        let mut parts = compression::split(gateway, &put.map, &mut put.records, &put.ids, put.request_id).await;
-        if let Ok(Some(stream)) = &capped {
-            stream.charge(parts.iter().map(Part::plain_bytes).sum());
-        }
-        let sends = parts.iter_mut().map(|part| send(gateway, &holder, part, put.deadline));
-        let sent = futures::future::join_all(sends).await;
-        count(gateway, &put.map, &parts, &sent, meter);
+        let sent = put.send(cap_admission.as_ref().ok().and_then(Option::as_deref)).await;
+        sent.iter().for_each(|part| meter.count(gateway, &put.map, part));
 
         check_overloaded_retry(context, &put.ids, &sent)?;
         let failure = whole_call_error(&sent).filter(|_| put.can_fail);
-        let failure = failure.map(|error| failed(gateway, parts[0].request.group, error));
+        let failure = failure.map(|error| failed(gateway, sent[0].group, error));
         put.can_fail = failure.is_some();
 
-        let unrouted = put.settle(parts, sent);
+        let unrouted = put.settle(sent);
         match (unrouted.next_map(&gateway.view, &put.map, gateway.time_left(put.deadline)).await, failure) {
             (Some(next), _) => put.reroute(next),
             (None, Some(error)) => return Err(error),
@@ -123,7 +119,7 @@ struct Put<'a> {
     /// The records that remain to be sent.
     records: Vec<IndexedRecord>,
     results: Vec<Option<PutResult>>,
-    /// The whole call can fail only until a record may be stored.
+    /// True while no record can have been stored. Later errors are per record, but see [`check_overloaded_retry`].
     can_fail: bool,
 }
 
@@ -179,16 +175,37 @@ impl<'a> Put<'a> {
         Ok(())
     }
 
-    /// Stores the results of `parts`, and keeps only the records that need a newer map.
-    fn settle(&mut self, parts: Vec<Part>, sent: Vec<PartResult>) -> Unrouted {
-        let mut unrouted = Unrouted::default();
-        for (part, sent) in parts.iter().zip(sent) {
-            let reply = sent.reply.as_ref();
-            unrouted.add(part, reply);
-            unrouted.permits.extend(sent.parked);
+    /// Sends the remaining records, and charges them to the stream's `cap`.
+    async fn send(&mut self, cap: Option<&CappedStream>) -> Vec<SentPart> {
+        let Put { gateway, context, deadline, request_id, ref map, ref ids, ref mut records, .. } = *self;
+        if merging::suits(gateway, context, map, records, deadline) {
+            if let Some(cap) = cap {
+                cap.charge(plain_bytes_max(records));
+            }
+            return Box::pin(merging::send(gateway, map, records, ids, request_id, deadline)).await;
+        }
 
-            let outcome = reply.map_err(|error| failed(self.gateway, part.request.group, error));
-            collect(self.context.account, &self.map, part, outcome, &mut self.results);
+        let parts = compression::split(gateway, map, records, ids, request_id, SMALL_ITEM_BYTES).await;
+        if let Some(cap) = cap {
+            cap.charge(parts.iter().map(Part::plain_bytes).sum());
+        }
+        let holder = Holder::Stream(map.stream.uid);
+        futures::future::join_all(parts.into_iter().map(|part| send(gateway, &holder, part, deadline))).await
+    }
+
+    /// Stores the results of `parts`, and keeps only the records that need a newer map.
+    fn settle(&mut self, parts: Vec<SentPart>) -> Unrouted {
+        let mut unrouted = Unrouted::default();
+        for part in parts {
+            let results = part.results.as_deref().map_err(|error| failed(self.gateway, part.group, error));
+            for (nth, record) in part.records.iter().enumerate() {
+                let epoch = epoch_of(&self.map, record.shard);
+                let result = |results: &[RecordResult]| {
+                    to_result(self.context.account, &self.map, epoch, record.is_encrypted, results[nth])
+                };
+                self.results[record.position] = Some(results.clone().and_then(result));
+            }
+            unrouted.add(part);
         }
         self.records.retain(|(position, _)| unrouted.positions.contains(position));
         unrouted
@@ -202,166 +219,26 @@ impl<'a> Put<'a> {
     }
 }
 
-fn count(gateway: &Gateway, map: &StreamMap, parts: &[Part], sent: &[PartResult], meter: &mut PutMeter) {
-    for (part, sent) in parts.iter().zip(sent) {
-        match &sent.reply {
-            Ok(reply) => meter.count(gateway, map, &part.request, reply),
-            Err(error) if error.is_overloaded() => meter.count_overloaded(part.count() as u64),
-            Err(_) => {}
-        }
-    }
-}
-
 /// Fails an SDK's retry as a whole if a part of it was not sent. An earlier attempt may have stored those records.
 /// The application would resend throttled ones as a new call, whereas the SDK's next attempt is deduplicated (I13).
-fn check_overloaded_retry(context: &RequestContext, ids: &[RecordId], sent: &[PartResult]) -> Result<(), ApiError> {
+fn check_overloaded_retry(context: &RequestContext, ids: &[RecordId], sent: &[SentPart]) -> Result<(), ApiError> {
     let is_retry = matches!(context.numbering, Numbering::ByPositionAgain(_)) && !ids.is_empty();
-    if is_retry && sent.iter().any(|part| part.reply.as_ref().is_err_and(NodeError::is_overloaded)) {
+    if is_retry && sent.iter().any(|part| part.results.as_ref().is_err_and(NodeError::is_overloaded)) {
         let message = "The cluster is overloaded, and may have stored records of this call. Retry the same call.";
         return Err(ApiError::new(ErrorCode::InternalFailure, message));
     }
     Ok(())
 }
 
-/// The result of sending one group's share of a put.
-///
-/// Holds its backlog permit only while records wait for a new map. Otherwise a slow sibling group would make this one
-/// look stalled.
-struct PartResult {
-    reply: Result<PutReply, NodeError>,
-    parked: Option<BacklogPermit>,
-}
-
-async fn send(gateway: &Gateway, holder: &Holder, part: &mut Part, deadline: Monotonic) -> PartResult {
-    let mut sent = try_send(gateway, holder, part, deadline).await;
-    while sent.reply.as_ref().is_err_and(NodeError::is_plaintext_rejected)
-        && let Some(request) = Box::pin(plaintext::next_attempt(gateway, &part.request, deadline)).await
-    {
-        part.request = request;
-        sent = try_send(gateway, holder, part, deadline).await;
-    }
-
-    if let Err(error) = &sent.reply
-        && !error.is_stale_routing()
-        && !error.is_overloaded()
-    {
-        let group = part.request.group;
-        let view = gateway.view.load();
-        let cause = if view.map.is_available(group) { error.to_string() } else { lost_majority(group) };
-        gateway.failures.record(group, part.count(), &cause, gateway.env.clock.monotonic());
-    }
-    sent
-}
-
-async fn try_send(gateway: &Gateway, holder: &Holder, part: &Part, deadline: Monotonic) -> PartResult {
-    let permit = match gateway.pacing.enter(part.request.group, holder, part.plain_bytes()) {
-        Ok(permit) => permit,
-        Err(error) => return PartResult { reply: Err(error), parked: None },
-    };
-
-    let reply = paced_write(gateway, holder, part, deadline).await;
-    let is_parked = match &reply {
-        Ok(reply) => reply.results.iter().flatten().any(|result| *result == RecordResult::Closed),
-        Err(error) => error.is_stale_routing(),
-    };
-    PartResult { reply, parked: is_parked.then_some(permit) }
-}
-
-async fn paced_write(
-    gateway: &Gateway,
-    holder: &Holder,
-    part: &Part,
-    deadline: Monotonic,
-) -> Result<PutReply, NodeError> {
-    let left = gateway.time_left(deadline);
-    let slot = gateway.pacing.admit(part.request.group, holder, part.bytes(), left / 2).await?;
-    let reply = write(gateway, &part.request, deadline, slot.queued_bytes).await;
-    let is_stored = |result: &RecordResult| matches!(result, RecordResult::Stored { .. });
-    slot.finish(reply.as_ref().map(|reply| reply.results.iter().flatten().any(is_stored)));
-    reply
-}
-
-/// Sends `request` to the group's leader. If this gateway's clock is wrong, the leader rejects the first attempt as too
-/// old, so it was certainly not written. It is then sent once more, as a new request with the leader's time.
-async fn write(
-    gateway: &Gateway,
-    request: &Arc<PutRequest>,
-    deadline: Monotonic,
-    queued_bytes: usize,
-) -> Result<PutReply, NodeError> {
-    let (reply, attempt) = put_by_leader(gateway, request, deadline, queued_bytes).await?;
-    let is_too_old = reply.results.iter().flatten().any(|result| *result == RecordResult::TooOld);
-    if attempt == Attempt::Retry || !is_too_old {
-        return Ok(reply);
-    }
-
-    // The router tries the node that just responded first.
-    let request_times = |node: Arc<dyn StorageNode>| async move { node.wall_times().await };
-    let Ok(times) = gateway.router.call(request.group, deadline, request_times).await else { return Ok(reply) };
-    tracing::debug!(
-        group = %request.group,
-        issued = %request.issued,
-        leader = %times.stamped,
-        "put rejected for clock skew: resending with the leader's time"
-    );
-
-    let request_id = RequestId(gateway.env.random.u128());
-    let reissued = PutRequest { request_id, issued: times.stamped, ..PutRequest::clone(request) };
-    put_by_leader(gateway, &Arc::new(reissued), deadline, queued_bytes).await.map(|(reply, _)| reply)
-}
-
-/// Returns the leader's reply and the attempt that produced it.
-async fn put_by_leader(
-    gateway: &Gateway,
-    request: &Arc<PutRequest>,
-    deadline: Monotonic,
-    queued_bytes: usize,
-) -> Result<(PutReply, Attempt), NodeError> {
-    let call = gateway.router.call_write(request.group, deadline, queued_bytes, |node, attempt| {
-        let request = Arc::clone(request);
-        async move { node.put(request, attempt).await.map(|reply| (reply, attempt)) }
-    });
-    let (reply, attempt) = call.await?;
-    check_counts(request, &reply)?;
-    Ok((reply, attempt))
-}
-
-/// Checks that `reply`, which can come from another node, has one result per record.
-fn check_counts(request: &PutRequest, reply: &PutReply) -> Result<(), NodeError> {
-    if request.items.iter().map(|item| item.records.len()).eq(reply.results.iter().map(Vec::len)) {
-        return Ok(());
-    }
-    Err(NodeError::Unknown { reason: "the leader's reply does not have one result per record".to_owned() })
-}
-
 /// Returns an error for the whole call if every part failed and was certainly not written. Overload and unknown
 /// outcomes are reported per record. The AWS frontend fails the call for those too.
-fn whole_call_error(parts: &[PartResult]) -> Option<&NodeError> {
-    let mut failures = parts.iter().map(|part| part.reply.as_ref().err());
+fn whole_call_error(parts: &[SentPart]) -> Option<&NodeError> {
+    let mut failures = parts.iter().map(|part| part.results.as_ref().err());
     let first = failures.next()??;
     let not_written = |error: &NodeError| {
         matches!(error, NodeError::Unavailable { .. } | NodeError::NotLeader { .. }) && !error.is_overloaded()
     };
     (not_written(first) && failures.all(|rejection| rejection.is_some_and(not_written))).then_some(first)
-}
-
-/// Stores the result of each record of `part` at its position in `results`.
-fn collect(
-    account: AccountId,
-    map: &StreamMap,
-    part: &Part,
-    reply: Result<&PutReply, ApiError>,
-    results: &mut [Option<PutResult>],
-) {
-    for (index, (item, positions)) in part.request.items.iter().zip(&part.positions).enumerate() {
-        let epoch = epoch_of(map, item.shard.shard);
-        for (nth, (position, record)) in positions.iter().zip(item.records.infos()).enumerate() {
-            results[*position] = Some(match &reply {
-                Ok(reply) => to_result(account, map, epoch, record.is_encrypted, reply.results[index][nth]),
-                Err(error) => Err(error.clone()),
-            });
-        }
-    }
 }
 
 fn epoch_of(map: &StreamMap, shard: ShardId) -> ShardEpoch {
@@ -400,10 +277,6 @@ fn failed(gateway: &Gateway, group: GroupId, error: &NodeError) -> ApiError {
     if gateway.view.load().map.is_available(group) { error } else { ApiError::new(error.code, lost_majority(group)) }
 }
 
-fn lost_majority(group: GroupId) -> String {
-    format!("The shard is in group {group}, which has lost its majority: see `anabranch health`.")
-}
-
 /// The error for an unacknowledged record: `ServiceUnavailable` if it was certainly not written, otherwise
 /// `InternalFailure`. The AWS frontend reports both with one code. A produce stream retries only the former.
 fn not_acknowledged(error: &NodeError) -> ApiError {
@@ -430,7 +303,7 @@ fn not_acknowledged(error: &NodeError) -> ApiError {
 }
 
 /// The error of a call that wrote nothing, because it could not rule out a duplicate.
-fn ancestor_failed(error: &NodeError) -> ApiError {
+fn lookup_failed(error: &NodeError) -> ApiError {
     let message =
         format!("Service temporarily unavailable: cannot query a shard for earlier attempts: {error}. Retry.");
     ApiError::new(ErrorCode::ServiceUnavailable, message)
@@ -485,30 +358,6 @@ mod planted {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use anabranch_cluster::{PutItem, PutRecordIn, ShardKey};
-    use anabranch_types::{StreamUid, Timestamp};
-
-    #[test]
-    fn a_reply_without_one_result_per_record_has_an_unknown_outcome() {
-        let record = |_| PutRecordIn { hash_key: HashKey::MIN, partition_key: None, data: vec![7; 100].into() };
-        let shard = ShardKey { stream: StreamUid(1), shard: ShardId(0) };
-        let items = vec![PutItem { shard, records: (0..2).map(record).collect(), ids: Vec::new() }];
-        let request = PutRequest {
-            group: GroupId(7),
-            request_id: RequestId(1),
-            issued: Timestamp::EPOCH,
-            items,
-            routed_by: None,
-        };
-        let check = |counts: &[usize]| {
-            let results = counts.iter().map(|count| vec![RecordResult::Closed; *count]).collect();
-            check_counts(&request, &PutReply { results })
-        };
-        assert!(check(&[2]).is_ok());
-        for counts in [&[][..], &[1], &[3], &[1, 1], &[2, 0]] {
-            assert!(matches!(check(counts), Err(NodeError::Unknown { .. })), "{counts:?}");
-        }
-    }
 
     #[test]
     fn only_records_that_were_certainly_not_written_get_service_unavailable() {
@@ -527,7 +376,7 @@ mod tests {
 
     #[test]
     fn a_call_that_wrote_nothing_fails_as_a_whole() {
-        let part = |error| PartResult { reply: Err(error), parked: None };
+        let part = |error| SentPart { group: GroupId(7), records: Vec::new(), results: Err(error), parked: None };
         let full = || part(NodeError::unavailable("the disk is full"));
         let away = || part(NodeError::NotLeader { group: GroupId(7), leader: None });
         let unknown = part(NodeError::Unknown { reason: "no response".to_owned() });

@@ -1,13 +1,13 @@
 //! Routes records to the groups that hold their shards, packs them, and tracks their positions in the request.
 
-use anabranch_catalog::{BUNDLES_LEVEL, COMPRESSION_LEVEL, StreamMap};
+use anabranch_catalog::{BUNDLES_LEVEL, COMPRESSION_LEVEL, Shard, StreamMap};
 use anabranch_cluster::{Bundle, PutChunks, PutItem, PutRecordIn, PutRequest, RoutedBy, ShardKey};
-use anabranch_types::{GroupId, RecordId, RequestId, ShardId, Timestamp};
+use anabranch_types::{GroupId, RecordId, RequestId, ShardId, Timestamp, saved_bytes};
 use std::sync::Arc;
 
-/// A part becomes a bundle if most of its bytes are in items below this size. Larger ones shrink well by themselves,
-/// and no replica has to expand them.
-const SMALL_ITEM_BYTES: usize = 4 << 10;
+/// If most of a part's bytes are in items below this size, it becomes a bundle: all its chunks are compressed as one
+/// frame. Larger items shrink well by themselves, and no replica has to expand them.
+pub(super) const SMALL_ITEM_BYTES: usize = 4 << 10;
 /// An item of this size is compressed also within a bundle, so that the store and the readers of a hot shard gain.
 const LARGE_ITEM_BYTES: usize = 16 << 10;
 /// Upper bound of what a chunk adds to a record: its lengths, and a header.
@@ -57,12 +57,10 @@ pub(crate) fn split(
     request_id: RequestId,
     issued: Timestamp,
     feature_level: u16,
+    small_item_bytes: usize,
 ) -> Vec<Part> {
     let route = |(index, (_, record)): (usize, &IndexedRecord)| {
-        #[cfg(feature = "planted-bugs")]
-        let shard = map.route(planted::routes_by(record.hash_key));
-        #[cfg(not(feature = "planted-bugs"))]
-        let shard = map.route(record.hash_key);
+        let shard = shard_of(map, record);
         (shard.group, shard.id, index)
     };
     let mut routed: Vec<Routed> = records.iter().enumerate().map(route).collect();
@@ -88,7 +86,8 @@ pub(crate) fn split(
     let part = |routed: &[Routed]| {
         let shards = || routed.chunk_by(|one, next| one.1 == next.1);
         let is_plaintext = records[routed[0].2].1.partition_key.is_some();
-        let bundles = feature_level >= BUNDLES_LEVEL && is_plaintext && suits_bundle(shards().map(bytes));
+        let bundles =
+            feature_level >= BUNDLES_LEVEL && is_plaintext && suits_bundle(shards().map(bytes), small_item_bytes);
         let (mut items, positions): (Vec<PutItem>, _) = shards().map(|routed| item(routed, bundles)).unzip();
         if bundles {
             Bundle::compress(&mut Vec::from_iter(items.iter_mut().map(|item| &mut item.records)));
@@ -98,21 +97,34 @@ pub(crate) fn split(
     routed.chunk_by(|one, next| one.0 == next.0).map(part).collect()
 }
 
+pub(super) fn shard_of<'a>(map: &'a StreamMap, record: &PutRecordIn) -> &'a Shard {
+    let hash_key = record.hash_key;
+    #[cfg(feature = "planted-bugs")]
+    let hash_key = planted::routes_by(hash_key);
+    map.route(hash_key)
+}
+
 /// A record's group, shard and index.
 type Routed = (GroupId, ShardId, usize);
+
+/// Upper bound of [`Part::plain_bytes`] for `records`.
+pub(super) fn plain_bytes_max(records: &[IndexedRecord]) -> usize {
+    let saved = |record: &PutRecordIn| if record.partition_key.is_none() { saved_bytes(&record.data) } else { 0 };
+    records.iter().map(|(_, record)| packed_bytes_max(record) + saved(record)).sum()
+}
 
 fn packed_bytes_max(record: &PutRecordIn) -> usize {
     PACKING_BYTES + record.partition_key.as_ref().map_or(0, |key| key.as_bytes().len()) + record.data.len()
 }
 
 /// Whether items of these sizes should be compressed together.
-fn suits_bundle(sizes: impl Iterator<Item = usize>) -> bool {
+fn suits_bundle(sizes: impl Iterator<Item = usize>, small_item_bytes: usize) -> bool {
     let mut total_bytes = 0;
     let mut small_bytes = 0;
     let mut small_items = 0;
     for bytes in sizes {
         total_bytes += bytes;
-        if bytes < SMALL_ITEM_BYTES {
+        if bytes < small_item_bytes {
             small_bytes += bytes;
             small_items += 1;
         }
@@ -126,7 +138,7 @@ mod tests {
 
     #[test]
     fn a_part_is_bundled_if_most_of_it_is_in_small_items() {
-        let suits = |sizes: &[usize]| suits_bundle(sizes.iter().copied());
+        let suits = |sizes: &[usize]| suits_bundle(sizes.iter().copied(), SMALL_ITEM_BYTES);
         assert!(suits(&[1_000; 80]) && suits(&[3_000, 3_000, 5_000]));
         assert!(!suits(&[3_000]) && !suits(&[8_000; 10]) && !suits(&[1_000, 1_000, 60_000]));
         assert!(!suits(&[3_000; 400]), "they exceed a bundle");

@@ -198,6 +198,8 @@ pub struct FakeStorage {
     pub settled: Mutex<Vec<(GroupId, ShardId)>>,
     /// Puts to this group never complete.
     pub silent: Mutex<Option<GroupId>>,
+    /// How long the reply to a stored put takes.
+    pub put_time: Mutex<Option<Duration>>,
     /// The leader's time. If set, puts issued more than ten seconds after it are rejected.
     pub clock: Mutex<Option<Timestamp>>,
     /// The request id, shard and records of each put.
@@ -279,7 +281,13 @@ impl StorageNode for FakeStorage {
                 self.receipts.lock().extend(item.ids.iter().map(|id| (item.shard.shard, *id)));
             }
         }
-        Box::pin(ready(Ok(reply)))
+        let put_time = *self.put_time.lock();
+        Box::pin(async move {
+            if let Some(time) = put_time {
+                tokio::time::timeout(time, pending::<()>()).await.unwrap_err();
+            }
+            Ok(reply)
+        })
     }
 
     fn read(&self, request: ReadRequest) -> BoxFuture<'_, Result<ReadReply, NodeError>> {

@@ -11,6 +11,7 @@ use anabranch_proto::peer::v1::replica_messages_client::ReplicaMessagesClient;
 use anabranch_types::NodeId;
 use futures::future::{BoxFuture, join, join_all};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::timeout;
 use tonic::Code;
 
@@ -20,6 +21,11 @@ const DIRECT_PROBES_MIN: u32 = 3;
 const RELAYS_AT_ONCE: usize = 4;
 
 impl PeerLinks {
+    /// The fastest probe of the farthest node.
+    pub fn network_round_trip(&self) -> Duration {
+        self.common.options.vitals.network_round_trip()
+    }
+
     /// Probes `node` until it or this node is removed. The results are in [`crate::PeerOptions::vitals`].
     pub fn probe(&self, node: NodeId) -> BoxFuture<'_, ()> {
         Box::pin(async move {

@@ -1,0 +1,286 @@
+//! Merges the parts of large calls that wait for the same group (docs/internals/adr/0031-compression.md).
+//!
+//! A call with random keys gives each of many shards only a few records, and replicas and readers pay for each chunk.
+//! A stream therefore has few such puts in flight to a group. The parts that arrive meanwhile leave as one put. A part
+//! never waits for others while a turn is free.
+//!
+//! The waiting calls drive their put together, so it needs no task, and it ends with the last of them.
+
+use super::compression;
+use super::route::{IndexedRecord, SMALL_ITEM_BYTES, plain_bytes_max, shard_of};
+use super::send::{self, SentPart, SentRecord};
+use crate::gateway::Gateway;
+use anabranch_api::{Numbering, RequestContext};
+use anabranch_catalog::StreamMap;
+use anabranch_cluster::PeerLinks;
+use anabranch_runtime::Holder;
+use anabranch_types::{GroupId, MapVersion, Monotonic, RecordId, RequestId, StreamUid, WriterId};
+use futures::FutureExt;
+use futures::future::{BoxFuture, Shared, WeakShared, join_all};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tokio::sync::{Semaphore, oneshot};
+
+/// A call whose average shard gets this many records or bytes gains too little.
+const SHARD_RECORDS_MAX: usize = 8;
+const SHARD_BYTES_MAX: usize = 8 << 10;
+/// The limits of a merged put. They are within those of a Produce call.
+const MERGED_BYTES_MAX: usize = 2 << 20;
+const MERGED_RECORDS_MAX: usize = 4_000;
+/// CPU time is short when calls are merged. So every item that can be compressed alone spares the replicas a bundle.
+const MERGED_SMALL_ITEM_BYTES: usize = 2 << 10;
+/// A put then leaves without a turn, so that `pacing.rs` sees the backlog of a slow group.
+const WAIT_MAX: Duration = Duration::from_millis(400);
+/// Each such part of the round trip between nodes allows as many puts in flight again.
+const DISTANCE_STEP: Duration = Duration::from_millis(2);
+
+/// When a gateway merges calls.
+#[derive(Debug, Clone, Copy)]
+pub struct MergeOptions {
+    /// Smaller calls never wait. Their leader gives them a shared log entry.
+    pub call_records_min: usize,
+    /// The puts that one stream may have in flight to a nearby group.
+    pub turns: usize,
+}
+
+impl MergeOptions {
+    /// Calls wait only when the puts in flight can keep this many `cores` busy.
+    pub fn for_cores(cores: usize) -> Self {
+        MergeOptions { call_records_min: 100, turns: cores.div_ceil(2) }
+    }
+}
+
+/// A queue lives as long as a put uses it.
+#[derive(Default)]
+pub(crate) struct MergeQueues(Mutex<BTreeMap<QueueKey, Weak<Queue>>>);
+
+/// What the parts of one put must have in common.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct QueueKey {
+    stream: StreamUid,
+    version: MapVersion,
+    group: GroupId,
+    has_ids: bool,
+}
+
+struct Queue {
+    turns: Semaphore,
+    /// The put that accepts parts.
+    open: Mutex<Option<OpenPut>>,
+}
+
+/// Yields the outcome of each part, in the order in which they joined.
+type MergedPut = BoxFuture<'static, Arc<[SentPart]>>;
+/// A call owns its part, so a cancelled one frees its records at once.
+type Parts = Arc<Mutex<Vec<Weak<WaitingPart>>>>;
+
+struct OpenPut {
+    parts: Parts,
+    put: WeakShared<MergedPut>,
+    /// Dropping it lets the put leave without a turn.
+    _is_open: oneshot::Sender<()>,
+}
+
+/// One call's records for one group.
+struct WaitingPart {
+    records: Vec<IndexedRecord>,
+    /// One for each of `records`, or none.
+    ids: Vec<RecordId>,
+    plain_bytes: usize,
+    request_id: RequestId,
+    deadline: Monotonic,
+}
+
+/// Whether a call with these `records` goes through [`send`]. `deadline` is that of its put.
+pub(super) fn suits(
+    gateway: &Gateway,
+    context: &RequestContext,
+    map: &StreamMap,
+    records: &[IndexedRecord],
+    deadline: Monotonic,
+) -> bool {
+    let shards = map.open_count() as usize;
+    (gateway.options.merging.call_records_min..shards * SHARD_RECORDS_MAX).contains(&records.len())
+        // Produce has merged its waiting records already.
+        && !matches!(context.numbering, Numbering::Given(_))
+        // A merged put has the latest deadline of its parts, which no client's deadline may precede.
+        && gateway.env.clock.monotonic() + gateway.options.put_timeout + WAIT_MAX <= context.deadline
+        && gateway.time_left(deadline) > 2 * WAIT_MAX
+        && plain_bytes_max(records) < shards * SHARD_BYTES_MAX
+        && !gateway.pacing.is_short()
+}
+
+/// Returns the outcome of `records` in each of their groups. `ids` are by position, or empty.
+pub(super) async fn send(
+    gateway: &Gateway,
+    map: &Arc<StreamMap>,
+    records: &[IndexedRecord],
+    ids: &[RecordId],
+    request_id: RequestId,
+    deadline: Monotonic,
+) -> Vec<SentPart> {
+    let mut by_group = BTreeMap::<GroupId, Vec<IndexedRecord>>::new();
+    for (position, record) in records {
+        by_group.entry(shard_of(map, record).group).or_default().push((*position, record.clone()));
+    }
+
+    let mut outcomes = Vec::with_capacity(by_group.len());
+    for (group, records) in by_group {
+        let key = QueueKey { stream: map.stream.uid, version: map.stream.version, group, has_ids: !ids.is_empty() };
+        let ids = records.iter().filter_map(|(position, _)| ids.get(*position)).copied().collect();
+        let part = Arc::new(WaitingPart { plain_bytes: plain_bytes_max(&records), records, ids, request_id, deadline });
+        let (put, nth) = queue_of(gateway, key).join(gateway, map, &part);
+        outcomes.push(async move {
+            let _owned = part;
+            put.await[nth].clone()
+        });
+    }
+    join_all(outcomes).await
+}
+
+fn queue_of(gateway: &Gateway, key: QueueKey) -> Arc<Queue> {
+    let mut queues = gateway.merge_queues.0.lock();
+    if let Some(queue) = queues.get(&key).and_then(Weak::upgrade) {
+        return queue;
+    }
+
+    // A put that waits for the network uses no core.
+    let round_trip = gateway.options.peers.as_ref().map_or(Duration::ZERO, PeerLinks::network_round_trip);
+    let turns = gateway.options.merging.turns * (1 + round_trip.div_duration_f32(DISTANCE_STEP) as usize);
+    let queue = Arc::new(Queue { turns: Semaphore::new(turns), open: Mutex::default() });
+    queues.retain(|_, queue| queue.strong_count() > 0);
+    queues.insert(key, Arc::downgrade(&queue));
+    queue
+}
+
+impl Queue {
+    /// Adds `part` to the open put, or to a new one. Returns that put, and the index of the part's outcome.
+    fn join(
+        self: &Arc<Self>,
+        gateway: &Gateway,
+        map: &Arc<StreamMap>,
+        part: &Arc<WaitingPart>,
+    ) -> (Shared<MergedPut>, usize) {
+        let mut open = self.open.lock();
+        if let Some(open) = open.as_ref().filter(|open| open.accepts(part))
+            && let Some(put) = open.put.upgrade()
+        {
+            let mut parts = open.parts.lock();
+            parts.push(Arc::downgrade(part));
+            return (put, parts.len() - 1);
+        }
+
+        let parts = Arc::new(Mutex::new(vec![Arc::downgrade(part)]));
+        let (is_open, closed) = oneshot::channel();
+        let put = Arc::clone(self).put_in_turn(gateway.clone(), Arc::clone(map), Arc::clone(&parts), closed);
+        let put = put.boxed().shared();
+        *open = put.downgrade().map(|put| OpenPut { parts, put, _is_open: is_open });
+        (put, 0)
+    }
+
+    async fn put_in_turn(
+        self: Arc<Self>,
+        gateway: Gateway,
+        map: Arc<StreamMap>,
+        parts: Parts,
+        closed: oneshot::Receiver<()>,
+    ) -> Arc<[SentPart]> {
+        let _turn = tokio::select! {
+            biased;
+            turn = self.turns.acquire() => turn.ok(),
+            _ = closed => None,
+            () = gateway.env.sleep(WAIT_MAX) => None,
+        };
+        self.open.lock().take_if(|open| Arc::ptr_eq(&open.parts, &parts));
+
+        let parts = std::mem::take(&mut *parts.lock());
+        let Merged { mut records, ids, origins, request_id, deadline } = Merged::of(&parts);
+        let mut small_item_bytes = SMALL_ITEM_BYTES;
+        if parts.len() > 1 {
+            tracing::debug!(%request_id, calls = parts.len(), "calls were merged into one put");
+            small_item_bytes = MERGED_SMALL_ITEM_BYTES;
+        }
+        let mut packed = compression::split(&gateway, &map, &mut records, &ids, request_id, small_item_bytes).await;
+        debug_assert_eq!(packed.len(), 1, "one version of a stream routes a record to one group");
+        drop(records);
+
+        let packed = packed.pop().expect("a part has a record");
+        let sent = send::send(&gateway, &Holder::Stream(map.stream.uid), packed, deadline).await;
+        divide(&sent, &origins, parts.len()).into()
+    }
+}
+
+impl OpenPut {
+    fn accepts(&self, new: &WaitingPart) -> bool {
+        let mut records = new.records.len();
+        let mut plain_bytes = new.plain_bytes;
+        for part in self.parts.lock().iter().filter_map(Weak::upgrade) {
+            // A group finds a duplicate only in earlier requests, so two attempts of one call must stay apart (I13).
+            if part.writer().is_some() && part.writer() == new.writer() {
+                return false;
+            }
+            records += part.records.len();
+            plain_bytes += part.plain_bytes;
+        }
+        records <= MERGED_RECORDS_MAX && plain_bytes <= MERGED_BYTES_MAX
+    }
+}
+
+impl WaitingPart {
+    fn writer(&self) -> Option<WriterId> {
+        self.ids.first().map(|id| id.writer)
+    }
+}
+
+/// The parts that still have a caller, in the form of one call.
+struct Merged {
+    records: Vec<IndexedRecord>,
+    ids: Vec<RecordId>,
+    /// For each record, the index of its part and its position in its own call.
+    origins: Vec<(usize, usize)>,
+    /// That of the first call, which sends this group nothing else under it.
+    request_id: RequestId,
+    deadline: Monotonic,
+}
+
+impl Merged {
+    fn of(parts: &[Weak<WaitingPart>]) -> Merged {
+        let mut live = parts.iter().enumerate().filter_map(|(nth, part)| Some((nth, part.upgrade()?))).peekable();
+        let (_, first) = live.peek().expect("the call that polls the put owns a part");
+        let mut merged = Merged {
+            records: Vec::new(),
+            ids: Vec::new(),
+            origins: Vec::new(),
+            request_id: first.request_id,
+            deadline: first.deadline,
+        };
+
+        for (nth, part) in live {
+            merged.deadline = merged.deadline.max(part.deadline);
+            merged.ids.extend(&part.ids);
+            for (position, record) in &part.records {
+                merged.records.push((merged.origins.len(), record.clone()));
+                merged.origins.push((nth, *position));
+            }
+        }
+        merged
+    }
+}
+
+/// Gives each of `count` parts its own records and results. An error of the whole put goes to all.
+fn divide(sent: &SentPart, origins: &[(usize, usize)], count: usize) -> Vec<SentPart> {
+    let results = sent.results.as_ref().map(|_| Vec::new()).map_err(Clone::clone);
+    let empty = SentPart { group: sent.group, records: Vec::new(), results, parked: sent.parked.clone() };
+    let mut parts = vec![empty; count];
+
+    for (index, record) in sent.records.iter().enumerate() {
+        let (nth, position) = origins[record.position];
+        parts[nth].records.push(SentRecord { position, ..*record });
+        if let (Ok(own), Ok(all)) = (&mut parts[nth].results, &sent.results) {
+            own.push(all[index]);
+        }
+    }
+    parts
+}

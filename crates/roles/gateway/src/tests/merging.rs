@@ -1,0 +1,131 @@
+//! Large calls that wait for one group share a put, and stay independent.
+
+use super::world::{World, context, named};
+use anabranch_api::{ErrorCode, Kinesis, Numbering, PutEntry, PutRecords, RequestContext};
+use anabranch_catalog::{ReshardStep, StreamMap};
+use anabranch_types::{HashKey, PartitionKey, RequestId, ShardId, WriterId};
+use futures::future::join_all;
+use futures::join;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
+
+const PUT_TIME: Duration = Duration::from_millis(50);
+const RECORDS: u8 = 100;
+
+fn world() -> (World, Arc<StreamMap>) {
+    let mut world = World::new();
+    let map = world.active("orders", 64);
+    *world.storage.put_time.lock() = Some(PUT_TIME);
+    (world, map)
+}
+
+fn call(number: u8) -> RequestContext {
+    let numbering = Numbering::ByPosition(WriterId(u128::from(number) << 64));
+    RequestContext { request_id: RequestId(number.into()), numbering, ..context() }
+}
+
+/// Each record holds its call's number and its position. Checks that a result names the shard of its own record.
+async fn put(world: &World, call: RequestContext) -> Result<(), ErrorCode> {
+    let number = call.request_id.0 as u8;
+    let entry = |position| PutEntry {
+        data: vec![number, position].into(),
+        partition_key: PartitionKey::new(format!("{number}.{position}")).unwrap(),
+        explicit_hash_key: None,
+    };
+    let request = PutRecords { stream: named("orders"), entries: (0..RECORDS).map(entry).collect() };
+    let results = world.gateway.put_records(&call, request).await.map_err(|error| error.code)?.results;
+
+    let map = world.gateway.view.load().map.streams().next().cloned().unwrap();
+    for (position, result) in (0..).zip(results) {
+        assert_eq!(result.map_err(|error| error.code)?.shard, map.route(entry(position).hash_key()).id);
+    }
+    Ok(())
+}
+
+/// The calls in each put. Checks the order within each shard.
+fn calls_by_put(world: &World) -> Vec<Vec<u8>> {
+    let mut calls = BTreeMap::<RequestId, BTreeSet<u8>>::new();
+    for (request, _, records) in &*world.storage.puts.lock() {
+        assert!(records.is_sorted());
+        calls.entry(*request).or_default().extend(records.iter().map(|data| data[0]));
+    }
+    calls.into_values().map(Vec::from_iter).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn calls_that_arrive_during_a_put_share_the_next_and_keep_their_identities() {
+    let (world, _) = world();
+    let begun = Instant::now();
+    assert_eq!(join_all((1..=4).map(|number| put(&world, call(number)))).await, [Ok(()); 4]);
+    assert_eq!(calls_by_put(&world), [vec![1], vec![2, 3, 4]]);
+    assert_eq!(begun.elapsed(), 2 * PUT_TIME);
+
+    let stored: Vec<_> = world.storage.puts.lock().iter().flat_map(|(_, _, records)| records.clone()).collect();
+    let ids: Vec<_> =
+        world.storage.receipts.lock().iter().map(|(_, id)| vec![(id.writer.0 >> 64) as u8, id.number as u8]).collect();
+    assert_eq!(stored, ids);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cancelled_call_fails_no_other_and_is_not_sent_if_it_still_waited() {
+    for (after, second_put) in [(PUT_TIME / 2, vec![3]), (PUT_TIME * 3 / 2, vec![2, 3])] {
+        let (world, _) = world();
+        let (first, cancelled, last) =
+            join!(put(&world, call(1)), timeout(after, put(&world, call(2))), put(&world, call(3)));
+        assert_eq!((first, cancelled.ok(), last), (Ok(()), None, Ok(())));
+        assert_eq!(calls_by_put(&world), [vec![1], second_put]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retry_a_call_without_identities_and_one_in_a_hurry_join_no_other() {
+    let changes: [fn(&World, &mut RequestContext); 3] = [
+        |_, third| third.numbering = call(2).numbering,
+        |_, third| third.numbering = Numbering::None,
+        |world, third| third.deadline = world.gateway.env.clock.monotonic() + Duration::from_secs(3),
+    ];
+    for change in changes {
+        let (world, _) = world();
+        let mut third = call(3);
+        change(&world, &mut third);
+        assert_eq!(join_all([call(1), call(2), third].map(|call| put(&world, call))).await, [Ok(()); 3]);
+        assert_eq!(calls_by_put(&world), [[1], [2], [3]]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_merged_put_is_bounded() {
+    let (world, _) = world();
+    assert_eq!(join_all((1..=50).map(|number| put(&world, call(number)))).await, [Ok(()); 50]);
+    assert_eq!(Vec::from_iter(calls_by_put(&world).iter().map(Vec::len)), [1, 40, 9]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_put_without_a_response_delays_the_next_only_briefly() {
+    let (world, map) = world();
+    *world.storage.silent.lock() = Some(map.shards()[0].group);
+    let next = async {
+        *world.storage.silent.lock() = None;
+        timeout(Duration::from_millis(500), put(&world, call(2))).await
+    };
+    assert_eq!(join!(put(&world, call(1)), next), (Ok(()), Ok(Ok(()))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_merged_call_routes_its_records_of_a_closed_shard_again() {
+    let (mut world, map) = world();
+    world.seal(map.stream.uid, ReshardStep::Split { parent: ShardId(0), at: HashKey(1 << 121) });
+    world.lag();
+    world.commit(map.stream.uid);
+    let refresh = async {
+        world.pass(3 * PUT_TIME).await;
+        world.gateway.refresh().await.unwrap();
+    };
+    assert_eq!(join!(join_all((1..=9).map(|number| put(&world, call(number)))), refresh).0, [Ok(()); 9]);
+
+    let receipts = world.storage.receipts.lock();
+    assert_eq!(receipts.len(), 9 * usize::from(RECORDS));
+    assert!(receipts.iter().any(|(shard, id)| shard.0 >= 64 && id.writer.0 >> 64 > 1));
+}
