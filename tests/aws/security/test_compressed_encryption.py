@@ -33,10 +33,20 @@ def _start(cluster, settings="compress = true\n", older_level=None):
     if older_level:
         upgrading.run_older_build(cluster, member, older_level)
     servers.start(cluster, [member])
-    queue = Queue(member.api, STREAM, shards=1)
-    queue.kinesis.start_stream_encryption(StreamName=STREAM, EncryptionType="KMS", KeyId="alias/aws/kinesis")
-    archive.wait_active(queue.kinesis, STREAM)
-    return member, queue
+    return member
+
+
+def _encrypt(member):
+    client = clients.kinesis(member.api)
+    client.start_stream_encryption(StreamName=STREAM, EncryptionType="KMS", KeyId="alias/aws/kinesis")
+    archive.wait_active(client, STREAM)
+
+
+def _start_with_stream(cluster, *arguments, **named):
+    member = _start(cluster, *arguments, **named)
+    upgrading.operator(member).output("stream", "create", STREAM, "--shards", 1)
+    _encrypt(member)
+    return member
 
 
 def _put(member, lines=LINES):
@@ -57,13 +67,13 @@ def _file_bytes(member):
 
 
 def nothing_is_compressed_without_the_setting(cluster):
-    member, _ = _start(cluster, "")
+    member = _start_with_stream(cluster, "")
     _put(member)
     assert _file_bytes(member) > PLAIN_BYTES
 
 
 def records_shrink_only_after_the_upgrade_and_count_with_their_plain_size(cluster):
-    member, _ = _start(cluster, older_level=28)
+    member = _start_with_stream(cluster, older_level=28)
     assert "encryption.compress" in str(upgrading.wait_for_upgrade(member)["warnings"])
     _put(member)
     before = _file_bytes(member)
@@ -77,13 +87,14 @@ def records_shrink_only_after_the_upgrade_and_count_with_their_plain_size(cluste
 
 
 def a_page_a_shard_limit_and_a_cap_count_plain_bytes(cluster):
-    member, queue = _start(cluster)
+    member = _start_with_stream(cluster)
+    client = clients.kinesis(member.api)
     anabranch = upgrading.operator(member)
     large = [b"0" * 1_000_000] * 4
     for _ in range(3):
         [*_, last] = _put(member, large)
-    position = reading.iterator(queue.kinesis, STREAM, last["ShardId"])
-    assert len(queue.kinesis.get_records(ShardIterator=position)["Records"]) == 10
+    position = reading.iterator(client, STREAM, last["ShardId"])
+    assert len(client.get_records(ShardIterator=position)["Records"]) == 10
 
     anabranch.output("stream", "limits", STREAM, "--write-bytes", "1MiB")
     assert "Rate exceeded" in _put(member, large)[-1]["ErrorMessage"]
@@ -105,8 +116,9 @@ def a_queue_a_channel_and_the_tier_return_both_forms(cluster, tmp_path):
             access_key = "STOREKEY"
             secret_key = "store-secret"
         """
-        member, queue = _start(cluster, settings)
-        queue.create()
+        member = _start(cluster, settings)
+        queue = Queue(member.api, STREAM).create()
+        _encrypt(member)
         archive.create_channel(member.api, STREAM)
         _put(member)
         assert sorted(record["Data"] for record in queue.take(len(LINES))) == sorted(LINES)
@@ -116,12 +128,12 @@ def a_queue_a_channel_and_the_tier_return_both_forms(cluster, tmp_path):
     tiered.wait_for_release(member.api, STREAM)
     assert _read(member.api) == LINES
     assert sum(path.stat().st_size for path in tiered.objects(tier)) < PLAIN_BYTES / 4
-    upgrading.operator(member).output("tier", "verify")
+    upgrading.operator(member).output("tier", "verify", STREAM)
 
 
 @pytest.mark.parametrize("command", ["create", "salvage"])
 def a_backup_of_a_trimmed_chunk_restores_only_from_level_29(cluster, start_node, tmp_path, command):
-    member, _ = _start(cluster)
+    member = _start_with_stream(cluster)
     anabranch = upgrading.operator(member)
     kept = _put(member)[2]["SequenceNumber"]
     anabranch.output("stream", "trim", STREAM, "--before-sequence-number", kept, "--yes")

@@ -135,9 +135,11 @@ impl<'a> CheckedChunk<'a> {
         HEADER_BYTES + self.chunk.records.len()
     }
 
-    /// The bytes that it adds to an expanded list.
+    /// The bytes that it adds to an expanded list. Records that were compressed before their encryption count with the
+    /// size that a gateway will give them.
     pub fn plain_bytes(&self) -> usize {
-        HEADER_BYTES + self.compressed.map_or(self.chunk.records.len(), |records| records.plain_bytes())
+        let expanded = self.compressed.map_or(self.chunk.records.len(), |records| records.plain_bytes());
+        HEADER_BYTES + expanded.max(self.counted_bytes as usize)
     }
 
     /// The bytes that count against limits (I8).

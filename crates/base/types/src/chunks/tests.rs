@@ -219,3 +219,15 @@ fn a_frame_in_an_early_format_of_zstandard_is_rejected_in_any_position() {
     assert!(expand_frames(&early, 2, &mut Vec::new()).is_err());
     assert!(expand_frames(&[&standard[..], &early].concat(), 102, &mut Vec::new()).is_err());
 }
+
+#[test]
+fn a_record_that_was_compressed_before_its_encryption_is_charged_with_its_plain_size() {
+    let mut data = vec![crate::COMPRESSED_RECORD_VERSION; 100];
+    data[crate::DECLARED_BYTES_OFFSET..][..4].copy_from_slice(&500_000_u32.to_be_bytes());
+    let record =
+        RecordOut { counter: Counter::ZERO, arrival: Timestamp::EPOCH, partition_key: None, data: data.into() };
+
+    let chunks = Chunks::from_iter([record.clone()]);
+    assert_eq!((chunks.counted_bytes(), chunks.plain_bytes()), (500_000, 500_024));
+    assert_eq!(chunks.to_vec(), [record]);
+}
