@@ -1,6 +1,6 @@
 //! `cargo xtask bench turns`: the CPU time of two servers for the same work.
 //!
-//! Two clusters take turns of under a second, and each is paused during the other's turn. A change in the machine's
+//! Two clusters take short turns, and each is paused during the other's turn. A change in the machine's
 //! speed therefore affects both alike, and the machine need not be idle.
 
 mod costs;
