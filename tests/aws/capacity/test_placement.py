@@ -2,6 +2,7 @@
 
 from collections import Counter
 
+import pytest
 from cluster import wait_until
 from data_commands import Commands, numbered
 
@@ -42,8 +43,10 @@ def a_cluster_spreads_a_small_stream_when_it_outgrows_its_group(start_cluster):
         assert _group_count(anabranch, "s") == 3
 
 
+@pytest.mark.slow
 def a_longer_retention_divides_a_stream_without_a_reshard(start_cluster):
     cluster = start_cluster()
+    cluster.splits_groups = True
     with Commands(cluster.nodes[2].api) as anabranch:
         anabranch.output("stream", "create", "s", "--shards", 16)
         anabranch.output("put", "s", stdin=numbered(range(200)))

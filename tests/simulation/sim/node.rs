@@ -232,15 +232,8 @@ impl SimulatedNode {
         hosting.start_all().await?;
         work.tasks.spawn("hosting", OnFailure::ShutDown, hosting.follow());
         metadata.start_controllers(&service).await;
-        let gateway = || {
-            Gateway::new(
-                view.clone(),
-                router.clone(),
-                Arc::clone(&catalog),
-                work.clone(),
-                gateway_options(env, &self.plan),
-            )
-        };
+        let options = || gateway_options(env, &self.plan);
+        let gateway = || Gateway::new(view.clone(), router.clone(), Arc::clone(&catalog), work.clone(), options());
         let serving = Arc::new(Serving {
             env: env.clone(),
             node: identity.node,
