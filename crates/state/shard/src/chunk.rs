@@ -327,7 +327,7 @@ mod tests {
         let mut value = chunk(&[(vec![1], vec![2])]).to_vec();
         value[0] = 9;
         let error = ChunkReader::open(&key(Counter::new(0, 5, 0)), value.into()).expect_err("version 9");
-        assert_eq!(error.to_string(), "chunk has version 9, this node reads up to 3");
+        assert_eq!(error.to_string(), "chunk has version 9, this node reads up to 4");
     }
 
     #[test]

@@ -82,7 +82,7 @@ fn leaders_are_balanced_within_one_and_then_stay() {
 fn from_any_leaders_each_node_gets_one_group_of_each_large_stream_and_two_in_all() {
     let mut world = World::limited();
     for name in ["first", "second"] {
-        world.active(name, 24, START);
+        world.active(name, 36, START);
         let map = world.catalog.shard_map();
         for start in 0..3_u64.pow(5) {
             let mut leaders: Leaders =
