@@ -95,7 +95,9 @@ fn take_turns(harness: &Harness, pair: &mut Pair, row: &Row) -> anyhow::Result<[
     for turn in 0..turns {
         // The order alternates, so that a drift favours neither.
         for side in [turn % 2, 1 - turn % 2] {
-            pair[1 - side].signal(Signal::STOP)?;
+            if row.allows_pauses() {
+                pair[1 - side].signal(Signal::STOP)?;
+            }
             take_turn(&mut pair[side], &mut costs[side])?;
         }
     }

@@ -32,7 +32,7 @@ pub struct Row {
 
 pub const PUT: Row = row("put", "PutRecords of 500", "aws-turns --callers 6 --rounds 2", 4);
 
-const SATURATED: &str = "aws-turns --connections 24 --callers 24 --calls 5 --applications 3";
+const SATURATED: &str = "aws-turns --connections 24 --callers 24 --calls 10 --applications 3";
 /// Each shard gets about five events in a round.
 const AGGREGATES: &str = "turns --aggregate true --records 1280 --buffer-ms 50 --rounds 6";
 
@@ -47,7 +47,7 @@ const ROWS: &[Row] = &[
     row("grpc-burst", "The same, 3 applications", "turns --records 2000 --callers 3 --applications 3", 4),
     row("grpc-paced", "Producer, 500 records, 3 applications", "turns --applications 3", 12),
     row("grpc-light", "Producer, single records, 3 applications", "turns --records 1 --rounds 12 --applications 3", 14),
-    row("saturated", "24 writers without pauses, 3 subscribers", SATURATED, 3).at_most(0.75),
+    row("saturated", "24 writers without pauses, 3 subscribers", SATURATED, 2).at_most(0.75),
     row(STORED, "PutRecords of 500, new nodes", PUT.turn, 2),
     row(ENCRYPTED, "Encrypted aggregates of 5 kB, new nodes", AGGREGATES, 2),
     row("steady", "4 shards, `put` of 1,000 records/s", "steady-turns --records 500", 2).limited(4).at_most(0.45),
@@ -86,6 +86,11 @@ impl Row {
     /// Whether it measures the stored bytes, for which its clusters must hold no other records.
     pub fn counts_files(&self) -> bool {
         [STORED, ENCRYPTED].contains(&self.name)
+    }
+
+    /// A pause of several seconds would end the connections between the other cluster's nodes.
+    pub fn allows_pauses(&self) -> bool {
+        self.turn != SATURATED
     }
 
     pub fn is_encrypted(&self) -> bool {
