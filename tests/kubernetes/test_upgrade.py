@@ -1,8 +1,12 @@
 """A release under load is upgraded, rolled back and scaled, each within Helm's default timeout."""
 
 import json
+import socket
+import ssl
+from urllib.parse import urlsplit
 
 import programs
+from authorities import Authority
 from release import wait
 from test_delivery import STREAMS, _load
 
@@ -38,6 +42,24 @@ def the_last_release_is_upgraded_rolled_back_upgraded_again_and_scaled_from_3_to
             step()
             _wait_for_image(release, image)
             assert not writers.take_errors(), name
+
+
+def a_running_release_switches_to_a_certificate_that_names_only_a_public_host(release, tmp_path):
+    host = "streams.example.com"
+    authority = Authority(tmp_path, "ca")
+    certificate, key = authority.issue(tmp_path / "tls", f"DNS:{host}", usages="serverAuth")
+    files = {"tls.crt": certificate, "tls.key": key, "ca.crt": authority.certificate}
+    release.kubectl("create", "secret", "generic", "own", *(f"--from-file={name}={at}" for name, at in files.items()))
+
+    release.apply(streams=STREAMS)
+    with _load(release):
+        release.apply(tls={"clientSecret": "own", "clientName": host})
+    release.helm("test", release.name)
+
+    url = urlsplit(release.endpoint("tls"))
+    context = ssl.create_default_context(cafile=authority.certificate)
+    with context.wrap_socket(socket.create_connection((url.hostname, url.port)), server_hostname=host) as connection:
+        assert connection.getpeercert()["subjectAltName"] == (("DNS", host),)
 
 
 def one_replica_grows_to_three(release):
