@@ -146,6 +146,9 @@ def a_backup_of_a_trimmed_chunk_restores_only_from_level_29(cluster, start_node,
 
     older = start_node("--feature-level=28", f"--key-file={cluster.key_file}")
     assert "need feature level 29" in Commands(older.api).error("backup", "restore", tmp_path / "backup")
+    # An unfinished restore would reject these.
+    clients.kinesis(older.api).create_stream(StreamName="other", ShardCount=1)
+    clients.kinesis(older.api).delete_stream(StreamName="other")
     older.stop()
     upgraded = start_node(f"--key-file={cluster.key_file}", data_dir=older.data_dir)
     Commands(upgraded.api).output("upgrade", "finish")

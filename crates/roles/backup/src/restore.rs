@@ -2,6 +2,7 @@
 //! interrupted restore can be run again.
 
 mod choice;
+mod formats;
 mod rename;
 mod target;
 
@@ -237,6 +238,7 @@ impl Job<'_> {
                  and restore through a gateway, or pass --allow-gaps to restore without that key"
             ));
         }
+        self.check_formats(target, &manifest, &state).await?;
         self.check_references(tier, (&manifest, &state), options).await?;
         let generation = self.generation(target, &manifest, options).await?;
         if !replaced.is_empty() {

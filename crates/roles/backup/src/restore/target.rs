@@ -17,7 +17,8 @@ pub(super) struct Target {
     pub latest: Option<LatestRestore>,
     /// The request id of a stream that is being restored. That of a copy identifies its original.
     pub hidden_request: Option<RequestId>,
-    copies_streams: bool,
+    /// The cluster's feature level, or 0 if its node is too old to report it.
+    pub level: u16,
 }
 
 impl Target {
@@ -40,7 +41,7 @@ impl Target {
         let (level, more) = unpack::<u16>(&more).unwrap_or_default();
         let (request, _) = unpack::<Option<u128>>(&more).unwrap_or_default();
         let hidden_request = request.map(RequestId);
-        Ok(Target { cluster, restores_streams, latest, hidden_request, copies_streams: level >= STREAM_COPY_LEVEL })
+        Ok(Target { cluster, restores_streams, latest, hidden_request, level })
     }
 
     pub fn pending(&self) -> Option<&LatestRestore> {
@@ -54,7 +55,7 @@ impl Target {
     }
 
     pub fn check_copy_level(&self) -> Result<(), BackupError> {
-        if self.copies_streams {
+        if self.level >= STREAM_COPY_LEVEL {
             return Ok(());
         }
         failed(format!("--as needs feature level {STREAM_COPY_LEVEL}: {UPGRADE_ADVICE}"))
