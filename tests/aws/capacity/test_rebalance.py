@@ -6,10 +6,10 @@ import itertools
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
 from cluster import page, wait_until
 from data_commands import SECONDS_MAX, Commands, is_in_order_per_key
 
-SHARDS = 32
 KEYS = 1000
 LINES_PER_BATCH = 100
 PAD_BYTES = 300
@@ -57,7 +57,9 @@ def _check_bytes(anabranch, count):
     wait_until(is_plausible, lambda: f"{least} to {most} bytes in {anabranch.output('status').decode()}")
 
 
-def a_rebalance_gives_a_new_node_a_share_of_the_traffic(make_cluster):
+# The first stream starts in three groups, and the second in one.
+@pytest.mark.parametrize(("shard_count", "new_groups"), [(36, 1), (32, 3)])
+def a_rebalance_gives_a_new_node_a_share_of_the_traffic(make_cluster, shard_count, new_groups):
     cluster = make_cluster()
     first = cluster.add(first=True)
     for _ in range(2):
@@ -65,7 +67,7 @@ def a_rebalance_gives_a_new_node_a_share_of_the_traffic(make_cluster):
     cluster.wait_settled()
     stop = threading.Event()
     with ThreadPoolExecutor(1) as pool, Commands(first.api) as anabranch:
-        anabranch.output("stream", "create", "s", "--shards", SHARDS)
+        anabranch.output("stream", "create", "s", "--shards", shard_count)
         ranges = _open_ranges(anabranch)
         assert b"already balanced" in anabranch.output("stream", "rebalance", "s")
         writer = pool.submit(_write, anabranch.start("put", "s", "--key-field", "k"), stop)
@@ -77,7 +79,7 @@ def a_rebalance_gives_a_new_node_a_share_of_the_traffic(make_cluster):
             stop.set()
         count = writer.result()
 
-        assert (len(moves), len({move["to_group"] for move in moves})) == (SHARDS // 4, 1)
+        assert (len(moves), len({move["to_group"] for move in moves})) == (shard_count // 4 * new_groups, new_groups)
         assert _open_ranges(anabranch) == ranges
         assert anabranch.json("stream", "rebalance", "s")["moves"] == []
 

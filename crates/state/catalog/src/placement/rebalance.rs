@@ -4,10 +4,10 @@
 //! one of each other, and none of them is much more crowded than an unused group. Leaders only break ties, because they
 //! change and are cheaper to move than shards.
 
-use super::one_group::stays_in_one_group;
-use super::shards::{MEMBERS_COUNTED, SHARDS_PER_GROUP, groups_by_capacity, groups_wanted};
+use super::one_group::{Demand, stays_in_one_group};
+use super::shards::{MEMBERS_COUNTED, SHARDS_PER_GROUP, groups_by_capacity, groups_wanted, nodes_of};
 use crate::cluster::group::Group;
-use crate::shard_map::ShardMap;
+use crate::shard_map::{COPIES, ShardMap};
 use crate::stream::StreamMap;
 use crate::stream::rebalance::{ShardMove, is_splittable};
 use crate::stream::shard::Shard;
@@ -84,7 +84,13 @@ fn choose_groups(
     }
 
     let count = stream.open_count();
-    let wanted = if stays_in_one_group(map, level, &candidates, stream, count) {
+    // One group reaches only three nodes, and the operator wants a medium stream to use the others too.
+    let is_whole = if nodes_of(map, &candidates).len() > COPIES {
+        Demand::of(stream).is_small(map, &candidates)
+    } else {
+        stays_in_one_group(map, level, &candidates, stream, count)
+    };
+    let wanted = if is_whole {
         1
     } else {
         let of_new_stream = groups_by_capacity(map, level, &candidates, count, stream.stream.limits)

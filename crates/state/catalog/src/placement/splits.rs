@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The cluster splits no group of a node that has this many replicas. Each costs memory, open files and heartbeats.
 pub const REPLICAS_PER_NODE_MAX: u32 = 32;
 /// Splits for balance end at this many groups per node, so that a wandering load cannot cause ever more.
-const BALANCED_GROUPS_PER_NODE_MAX: usize = 4;
+pub(super) const BALANCED_GROUPS_PER_NODE_MAX: usize = 4;
 /// A larger group takes over half an hour to copy at the default rate.
 const GROUP_BYTES_MAX: u64 = 100 << 30;
 /// A group may fill the smallest disk divided by this, so that it finds space when it must move.
@@ -88,7 +88,7 @@ impl<'a> Survey<'a> {
         }
 
         let mut groups = self.heaviest_first();
-        groups.retain(|group| outgrown.contains(&group.id));
+        groups.retain(|group| outgrown.contains_key(&group.id));
         groups.truncate(self.balancing_splits_left());
         groups
     }

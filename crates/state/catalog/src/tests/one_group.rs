@@ -103,7 +103,7 @@ fn a_stream_of_up_to_32_shards_gets_one_group_from_its_level() {
 #[test]
 fn a_medium_stream_spreads_at_once_if_its_group_could_not_split_later() {
     let mut world = World::limited();
-    for known in 6..25 {
+    for known in 6..10 {
         assert_eq!(world.groups_of_new_stream(16), 1);
         world.apply(CreateGroup { node: NodeId(1), known }).expect("an active node");
         world.joined(known + 1, 2);

@@ -228,9 +228,10 @@ fn a_full_medium_stream_stays_whole_on_three_nodes_and_spreads_to_six() {
 }
 
 #[test]
-fn a_medium_stream_is_divided_when_its_retention_outgrows_its_group() {
+fn a_medium_stream_is_divided_alone_when_its_retention_outgrows_its_group() {
     for (shards, days, groups) in [(16, 3, 1), (16, 7, 2), (32, 3, 2), (32, 7, 4), (32, 365, 4), (8, 365, 1)] {
         let mut model = Model::new(3, 3, 1);
+        let neighbours = [(); 2].map(|()| model.stream(48, GroupUsage::default()));
         let uid = model.stream(shards, GroupUsage::default());
         let retention = std::time::Duration::from_secs(days * 24 * 3600);
         model.apply(SetRetention { uid, retention, direction: RetentionDirection::Increase, request: RequestId(1) });
@@ -239,6 +240,7 @@ fn a_medium_stream_is_divided_when_its_retention_outgrows_its_group() {
 
         model.settle();
         assert_eq!(groups_of(&model, uid), groups, "{shards} shards for {days} days");
+        assert_eq!(neighbours.map(|uid| groups_of(&model, uid)), [3, 3]);
     }
 }
 
