@@ -89,7 +89,9 @@ pub(crate) async fn put(
         }
 
         let sent = put.send(cap_admission.as_ref().ok().and_then(Option::as_deref)).await;
-        sent.iter().for_each(|part| meter.count(gateway, &put.map, part));
+        for part in &sent {
+            meter.count(gateway, &put.map, part);
+        }
 
         check_overloaded_retry(context, &put.ids, &sent)?;
         let failure = whole_call_error(&sent).filter(|_| put.can_fail);
