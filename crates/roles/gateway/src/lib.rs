@@ -4,6 +4,9 @@
 //! The gateway keeps no durable state. Storage nodes enforce the rules of a shard, and the catalog those of streams.
 //!
 //! Start with `service.rs`, which maps operations to handlers, then `records/put_records.rs` for the write path.
+//!
+//! A label such as I12 names an invariant in docs/internals/guarantees.md. One such as D5 names a design principle in
+//! docs/internals/adr/README.md.
 
 mod account;
 mod attachments;

@@ -8,6 +8,9 @@
 //!
 //! A tick hides the expired records at once, and drops the buckets that hold no others. The store's next flush deletes
 //! their files. `maintenance/reclaim.rs` rewrites the buckets that other streams still need.
+//!
+//! The shared log holds another copy of each record, which expiry does not remove. The log recycles a segment once
+//! every group has purged its entries in it, and new entries then overwrite the old bytes.
 
 pub(crate) mod calls;
 mod measure;

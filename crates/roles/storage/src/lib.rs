@@ -6,6 +6,9 @@
 //! Start with [`Storage`], which dispatches each call to a [`HostedGroup`]. `put.rs` and `read.rs` hold the two main
 //! paths. [`Hosting`] starts and deletes replicas as the catalog changes. The tier and the queues use a group through
 //! `tier/replica.rs` and `queues/replica.rs`.
+//!
+//! A label such as I12 names an invariant in docs/internals/guarantees.md. One such as D5 names a design principle in
+//! docs/internals/adr/README.md.
 
 mod backup;
 mod codec;

@@ -164,8 +164,8 @@ async fn propose(host: &Arc<HostedGroup>, admitted: &Arc<AdmittedPut>) -> batche
 
 /// The results of a retry that finds a shard closed. `None` if its records were certainly not written.
 ///
-/// An earlier attempt either entered the log before the seal or never will, so it has been applied by now. Returning
-/// `Closed` for it would write its records to a child shard a second time (I12).
+/// An earlier attempt can store records in that shard only if it precedes the seal in the log, so it has been applied
+/// by now. Returning `Closed` for it would write its records to a child shard a second time (I12).
 fn results_of_earlier_attempt(host: &HostedGroup, admitted: &AdmittedPut) -> Option<Vec<Vec<RecordResult>>> {
     let request = &admitted.request;
     let shared = host.shared();

@@ -7,6 +7,9 @@
 //! [`ReplicaState`]. The controllers in `anabranch-metadata` perform that work.
 //!
 //! Start with the table in `commands.rs`, then `commands/create_stream.rs`.
+//!
+//! A label such as I12 names an invariant in docs/internals/guarantees.md. One such as D5 names a design principle in
+//! docs/internals/adr/README.md.
 
 mod account;
 mod apply;

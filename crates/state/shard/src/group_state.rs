@@ -5,6 +5,7 @@
 pub(crate) mod bucket;
 pub(crate) mod buckets;
 pub(crate) mod digest;
+pub(crate) mod expiry;
 pub(crate) mod extent;
 pub(crate) mod group_row;
 pub(crate) mod load;
@@ -17,7 +18,6 @@ pub(crate) mod running_time;
 pub(crate) mod shard;
 pub(crate) mod split;
 pub(crate) mod stream;
-pub(crate) mod trim;
 
 use self::bucket::Bucket;
 use self::buckets::{Buckets, RetentionRules};
@@ -54,8 +54,8 @@ pub struct GroupState {
     /// Only ticks advance it. It can fall if a clock was ahead. No new record is dated before it.
     pub(crate) trim_clock: Timestamp,
     pub(crate) running: RunningTime,
-    /// [`Shard::trimmed`] covers the records that expired after their stream had this horizon. Not stored.
-    pub(crate) trims_known_from: BTreeMap<StreamUid, Timestamp>,
+    /// [`Shard::last_expired`] covers the records that expired after their stream had this horizon. Not stored.
+    pub(crate) expiries_known_from: BTreeMap<StreamUid, Timestamp>,
     pub(crate) last_trim: u64,
     pub(crate) next_shard: u32,
     pub(crate) streams: BTreeMap<StreamUid, Stream>,

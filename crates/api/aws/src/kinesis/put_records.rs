@@ -44,6 +44,7 @@ pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body:
 ///
 /// SDKs retry only a failed call, and many log shippers drop the failed records of a successful one. A call with a
 /// stored record must succeed, because KPL would send that record again. Limits fail single records, as on AWS.
+/// The gateway makes one exception: it fails an SDK's retry as a whole if a group is overloaded.
 fn outage(results: &[PutResult]) -> Option<&ApiError> {
     if results.iter().any(Result::is_ok) {
         return None;

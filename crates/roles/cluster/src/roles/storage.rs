@@ -133,6 +133,8 @@ impl RoutedBy {
 }
 
 /// Whether an earlier attempt of the same request may have been applied.
+///
+/// It covers only the router's attempts. A client's retry is a new request, and starts as `First`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Attempt {
     /// No earlier attempt was applied.
@@ -164,8 +166,9 @@ pub enum RecordResult {
     Closed,
     /// Not written: the shard is not in this group, or the key not in the shard's range.
     Misrouted,
-    /// Not written now, but an earlier attempt outside the deduplication window may have written it. On a first
-    /// attempt, the clocks of gateway and leader differ too much.
+    /// Not written now, and the leader cannot tell whether an earlier attempt wrote it. Either the request is outside
+    /// the deduplication window, or its recorded outcome does not identify the record. On a first attempt, the clocks
+    /// of gateway and leader usually differ too much.
     TooOld,
 }
 

@@ -1,6 +1,7 @@
 //! GetRecords: decrypts the iterator, reads from its position and issues the next iterator.
 //!
 //! The read continues in `shard_calls.rs`, and then in `read.rs` of `anabranch-storage` on the group's leader.
+//! `Router::read` may take the records from a nearby follower. The leader still passes the barrier and admits the read.
 
 use super::get_shard_iterator::known_shard;
 use super::parking;

@@ -17,8 +17,9 @@ use std::time::Duration;
 #[derive(Default)]
 pub(super) struct Unrouted {
     pub positions: BTreeSet<usize>,
-    /// The shards that rejected records as closed, each with the group that reported it.
+    /// They keep the parked records in their groups' backlog.
     permits: Vec<Arc<BacklogPermit>>,
+    /// The shards that rejected records as closed, each with the group that reported it.
     closed: BTreeSet<(ShardId, GroupId)>,
 }
 

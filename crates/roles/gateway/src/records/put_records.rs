@@ -269,6 +269,7 @@ fn to_result(
         RecordResult::Throttled { bucket, retry_after } => {
             Err(messages::rate_exceeded(shard, &map.stream.name, account, bucket, retry_after))
         }
+        // `put` routes the first two again, and replaces this error, if a newer map arrives before the deadline.
         RecordResult::Closed | RecordResult::Misrouted | RecordResult::TooOld => Err(internal_failure()),
     }
 }

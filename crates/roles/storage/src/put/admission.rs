@@ -107,7 +107,8 @@ pub(crate) type OpenShard = Result<(ShardNo, HashKeyRange), RecordResult>;
 
 /// Admits or rejects each record of `request` that has no result in `results` yet.
 ///
-/// A retry is charged but never throttled. An earlier attempt may be in flight, so "not written" could be false (I12).
+/// An [`Attempt::Retry`] is charged but never throttled. An earlier attempt may be in flight, so "not written" could be
+/// false (I12).
 pub(crate) fn admit(
     host: &HostedGroup,
     request: Arc<PutRequest>,

@@ -163,7 +163,7 @@ fn add(state: &mut GroupState, stream: StreamUid, shard: NewShard, effects: &mut
         state: ShardState::Open,
         newest: None,
         extents: Vec::new(),
-        trimmed: None,
+        last_expired: None,
         cut: None,
         tier: None,
     };

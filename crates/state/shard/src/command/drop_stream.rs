@@ -56,7 +56,7 @@ impl DropStream {
             effects.delete_row(RowKey::Shard(*no).encode());
         }
 
-        state.trim(effects);
+        state.remove_expired(effects);
         effects.dropped.push(self.stream);
         Outcome::Dropped { shards: u32::try_from(numbers.len()).expect("shards are numbered in 32 bits") }
     }

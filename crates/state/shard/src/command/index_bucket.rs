@@ -77,7 +77,7 @@ impl IndexBucket {
         }
 
         state.buckets.indexed_from = Some(bucket.id);
-        state.trim(effects);
+        state.remove_expired(effects);
         Outcome::Indexed { from: bucket.id }
     }
 }

@@ -48,12 +48,13 @@ pub struct Put {
     pub requests: Vec<PutRequest>,
 }
 
-/// What one client call sends to this group.
+/// What one client call, or several merged calls, send to this group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PutRequest {
     /// The same for every attempt.
     pub id: RequestId,
-    /// When the gateway first sent the request, by its clock or the leader's. The same for every attempt.
+    /// When the gateway first sent the request, by its clock or the leader's. The leader raises the time of a first
+    /// attempt to [`GroupState::requests_from`].
     pub issued: Timestamp,
     /// The records, by shard.
     pub items: Vec<PutItem>,

@@ -27,7 +27,7 @@ const CONFIRMATION: u8 = 2;
 /// by that clock and by running time.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RunningTick {
-    /// The time that a majority of clocks has reached.
+    /// The time that a majority of clocks has reached. If too few nodes report theirs, the trim clock plus `advance`.
     pub now: Timestamp,
     /// [`GroupState::ticks`] at the measurement. The tick is rejected after another, so that no time counts twice.
     pub after: u64,

@@ -70,7 +70,7 @@ impl SetRetention {
             debug_assert!(stream.trim_floor >= old_horizon, "expired records stay expired (I11)");
             stream.retention_change = self.change;
             effects.put_row(RowKey::Stream(stream.uid).encode(), stream.encode());
-            state.trim(effects);
+            state.remove_expired(effects);
             return self.retention;
         }
         stream.retention

@@ -49,7 +49,7 @@ impl Tick {
     pub(crate) fn apply_despite_future(self, state: &mut GroupState, log_index: u64, effects: &mut Effects) -> Outcome {
         let mut outcome = self.apply(state, log_index, effects);
         if let Outcome::Ticked { dropped_buckets, .. } = &mut outcome {
-            *dropped_buckets += state.trim_despite_future(effects) as u32;
+            *dropped_buckets += state.remove_expired_despite_future(effects) as u32;
         }
         outcome
     }
@@ -75,7 +75,7 @@ impl Tick {
         let horizon = horizons.fold(state.trim_clock.minus(rules.kept_for()), Timestamp::min);
         let dropped = state.buckets.drop_unindexed_before(horizon, effects);
         if !dropped.is_empty() {
-            state.forget_trims();
+            state.forget_expiries();
         }
         if let Some(bucket) = dropped.last().filter(|_| !state.has_extents()) {
             // Match what a restart would load, because the state hash covers it.
@@ -84,7 +84,7 @@ impl Tick {
             }
         }
 
-        let dropped = dropped.len() + state.trim(effects);
+        let dropped = dropped.len() + state.remove_expired(effects);
         let dropped_buckets = u32::try_from(dropped).expect("buckets are numbered in 32 bits");
         Outcome::Ticked { trim_clock: state.trim_clock, dropped_buckets }
     }

@@ -78,7 +78,7 @@ impl Trim {
             // Replicas rewrite only closed buckets.
             let live = state.live_bytes();
             state.buckets.close_if(end, effects, |open| live.get(&open.bucket.id) < Some(&open.bucket.chunk_bytes));
-            state.trim(effects);
+            state.remove_expired(effects);
         }
         Outcome::Trimmed
     }

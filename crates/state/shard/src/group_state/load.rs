@@ -104,7 +104,7 @@ impl GroupState {
             shard.newest = shard.extents.last().map(|extent| Newest { last: extent.last, arrival: extent.arrival });
         }
         state.streams.values_mut().for_each(|stream| stream.update_delay(&state.running));
-        state.forget_trims();
+        state.forget_expiries();
 
         state.check_relations()?;
         state.load_newest(&mut newest_chunk)?;

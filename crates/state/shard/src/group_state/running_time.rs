@@ -5,7 +5,7 @@
 //!   | each: tick u64 | age ms u48 | length ms u48 | stepped ms u48
 //! ```
 //!
-//! No record is dated before the trim clock. A stream's horizon, [`Stream::visible_from`], is that clock minus the
+//! No new record is dated before the trim clock. A stream's horizon, [`Stream::visible_from`], is that clock minus the
 //! retention and minus the gaps that are younger than the retention. A record thus lives for a whole retention of
 //! running time (I11). Apply depends on the constants here, so changing one needs a new command.
 

@@ -54,8 +54,8 @@ pub struct Shard {
     pub cut: Option<RecordMark>,
     /// Its objects, once an upload has begun.
     pub tier: Option<Box<TierRow>>,
-    /// The last record of the extents that have expired since this replica was loaded. Unrelated to `cut`. Not stored.
-    pub(crate) trimmed: Option<Counter>,
+    /// The last record of the extents that have expired since this replica was loaded. Not stored.
+    pub(crate) last_expired: Option<Counter>,
 }
 
 impl Shard {
@@ -116,7 +116,7 @@ impl Shard {
             extents: Vec::new(),
             cut,
             tier,
-            trimmed: None,
+            last_expired: None,
         })
     }
 

@@ -139,7 +139,7 @@ impl GroupState {
         self.remove_streams_without_shards(effects);
         // Rewrites and snapshots leave out the other half only of a closed bucket.
         self.buckets.close_if(Counter::new(self.generation, self.applied, 0), effects, |_| true);
-        self.trim(effects);
+        self.remove_expired(effects);
     }
 
     /// Only the groups that have a stream's shards are certain to get its changes and its deletion.

@@ -162,7 +162,7 @@ impl GroupState {
         shard.tier = (row.next > 0).then(|| Box::new(row));
         effects.put_row(RowKey::Shard(no).encode(), shard.encode());
         if by.is_some() {
-            self.trim(effects);
+            self.remove_expired(effects);
         }
     }
 }

@@ -7,10 +7,10 @@ use crate::chunk_key::ShardNo;
 use crate::effects::Effects;
 use crate::group_state::GroupState;
 use crate::group_state::bucket::BucketId;
+use crate::group_state::expiry::BUCKETS_MAX;
 use crate::group_state::extent::Extent;
 use crate::group_state::row_key::RowKey;
 use crate::group_state::shard::Shard;
-use crate::group_state::trim::BUCKETS_MAX;
 use anabranch_types::{Counter, RecordMark, ShardId, StreamUid, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -125,7 +125,7 @@ impl GroupState {
 
         let end = Counter::new(self.generation, self.applied, 0);
         self.buckets.close_if(end, effects, |open| plan.closing.contains(&open.bucket.id));
-        self.trim(effects);
+        self.remove_expired(effects);
     }
 
     /// No local record that the tier lacks arrived earlier. `None` if there is no such record.

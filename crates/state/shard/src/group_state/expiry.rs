@@ -1,5 +1,8 @@
 //! Removes expired extents, and drops the buckets that have none left.
 //!
+//! The *trim clock* and the *trim floor* belong to expiry. A client's [`Trim`](crate::Trim) is another operation, and
+//! sets [`Shard::cut`].
+//!
 //! Apply depends on the constants here, so changing one needs a new command.
 
 use crate::effects::Effects;
@@ -32,19 +35,19 @@ impl GroupState {
         let is_old = |bucket| self.buckets.get(bucket).is_none_or(|bucket| bucket.first_arrival < visible_from);
         // A restore leaves out the expired records of earlier generations.
         let may_have_expired = from < Counter::new(self.generation, 0, 0)
-            || shard.trimmed >= Some(from)
+            || shard.last_expired >= Some(from)
             || shard.earliest_released(from).is_some_and(|arrival| arrival < visible_from)
             || self.extents_to_read(shard).any(|extent| extent.last >= from && is_old(extent.bucket));
         if may_have_expired {
             return visible_from;
         }
-        let known_from = self.trims_known_from.get(&shard.stream).copied().unwrap_or_default();
+        let known_from = self.expiries_known_from.get(&shard.stream).copied().unwrap_or_default();
         known_from.max(self.streams[&shard.stream].trim_floor).min(visible_from)
     }
 
-    /// Call it when records have gone without a trace in [`Shard::trimmed`].
-    pub(crate) fn forget_trims(&mut self) {
-        self.trims_known_from =
+    /// Call it when records have gone without a trace in [`Shard::last_expired`].
+    pub(crate) fn forget_expiries(&mut self) {
+        self.expiries_known_from =
             self.streams().map(|stream| (stream.uid, stream.visible_from(self.trim_clock))).collect();
     }
 
@@ -63,7 +66,7 @@ impl GroupState {
 
     /// Call it after every change that can hide records. Returns the number of dropped buckets. Does nothing before
     /// `EnableExtents`.
-    pub(crate) fn trim(&mut self, effects: &mut Effects) -> usize {
+    pub(crate) fn remove_expired(&mut self, effects: &mut Effects) -> usize {
         let Some(policy) = self.policy.filter(|_| self.has_extents()) else { return 0 };
         let outlived = self.outlived_buckets();
         self.remove_expired_extents(None, effects);
@@ -83,10 +86,10 @@ impl GroupState {
         dropped
     }
 
-    /// Like [`trim`](Self::trim), but no extent waits for a bucket whose newest record is after the trim clock.
-    pub(crate) fn trim_despite_future(&mut self, effects: &mut Effects) -> usize {
+    /// Also removes the extents that wait only because their bucket's newest record is after the trim clock.
+    pub(crate) fn remove_expired_despite_future(&mut self, effects: &mut Effects) -> usize {
         self.remove_expired_extents(Some(self.trim_clock), effects);
-        self.trim(effects)
+        self.remove_expired(effects)
     }
 
     /// The buckets that are some shard's newest and are older than its retention. If such a bucket stayed open, the
@@ -116,7 +119,7 @@ impl GroupState {
                     });
                 if is_expired {
                     effects.delete_extent(no, extent.bucket);
-                    shard.trimmed = shard.trimmed.max(Some(extent.last));
+                    shard.last_expired = shard.last_expired.max(Some(extent.last));
                 }
                 !is_expired
             });
