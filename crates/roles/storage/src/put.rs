@@ -120,18 +120,16 @@ async fn write(
 
     let (index, outcome) = propose(host, &admitted).await?;
     match &outcome {
-        outcome if is_duplicate(outcome, index) => {
+        RequestOutcome::Items(items) if is_duplicate(&admitted, items, index) => {
             admitted.mark_not_written();
-            Ok(results_from_recorded(&admitted.request, outcome))
+            Ok(results_from_recorded(&admitted.request, &outcome))
         }
-        RequestOutcome::Items(items) if items.len() == admitted.items.len() => Ok(merge_results(&admitted, items)),
+        RequestOutcome::Items(items) => Ok(merge_results(&admitted, items)),
         RequestOutcome::TooOld => {
             admitted.mark_not_written();
             Ok(all_too_old(&admitted))
         }
-        RequestOutcome::Items(_) | RequestOutcome::Overlap => {
-            Err(corrupt("the put outcome does not match its request"))
-        }
+        RequestOutcome::Overlap => Err(corrupt("the put outcome does not match its request")),
     }
 }
 
@@ -178,10 +176,12 @@ fn results_of_earlier_attempt(host: &HostedGroup, admitted: &AdmittedPut) -> Opt
     }
 }
 
-/// Whether the entry at `index` only returned the outcome of an earlier attempt.
-fn is_duplicate(outcome: &RequestOutcome, index: u64) -> bool {
-    let RequestOutcome::Items(items) = outcome else { return false };
-    items.iter().any(|item| matches!(item, ItemOutcome::Accepted { first, .. } if first.log_index() != index))
+/// Whether the entry at `index` only returned the outcome of an earlier attempt. That attempt may have proposed other
+/// shards, and stored nothing.
+fn is_duplicate(admitted: &AdmittedPut, items: &[ItemOutcome], index: u64) -> bool {
+    let is_earlier =
+        |item: &ItemOutcome| matches!(item, ItemOutcome::Accepted { first, .. } if first.log_index() != index);
+    items.len() != admitted.items.len() || items.iter().any(is_earlier)
 }
 
 /// Reconstructs the results of the attempt that was applied.

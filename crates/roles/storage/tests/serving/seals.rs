@@ -1,6 +1,6 @@
 //! Sealing shards, and puts that race with a seal.
 
-use crate::world::{FIRST, GROUP, SECOND, STREAM, World, item, one_item, put_one, stored, texts};
+use crate::world::{FIRST, GROUP, SECOND, STREAM, World, item, one_item, put_one, stored, texts, writes_per_second};
 use anabranch_cluster::{Attempt, NodeError, ReadStart, RecordResult, StorageNode};
 use anabranch_limiter::ShardLimits;
 use anabranch_types::{Counter, ShardId};
@@ -85,6 +85,30 @@ async fn i12_a_retry_overtaken_by_its_first_attempt_does_not_report_a_closed_sha
     assert_eq!(stored(&first).len(), 1);
     world.storage.seal(GROUP, STREAM, Arc::new([FIRST.shard])).await.unwrap();
     assert_eq!(one_item(again.await.unwrap()), first);
+    world.crash().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn two_attempts_that_propose_different_shards_behind_a_seal_report_no_corruption() {
+    let dir = tempfile::tempdir().unwrap();
+    let world = World::limited(dir.path(), Some(writes_per_second(2))).await;
+    // A retry is not throttled, so it leaves the shard in debt.
+    world.storage.put(world.request(1, vec![item(FIRST, &["a"; 50])]), Attempt::Retry).await.unwrap();
+    world.put(2, SECOND, &["x"]).await;
+    let request = world.request(3, vec![item(FIRST, &["throttled"]), item(SECOND, &["late"])]);
+
+    // Both attempts are admitted before the seal is applied. Only the retry proposes the throttled shard.
+    let (sealed, first, again) = tokio::join!(
+        biased;
+        world.storage.seal(GROUP, STREAM, Arc::new([SECOND.shard])),
+        world.storage.put(Arc::clone(&request), Attempt::First),
+        world.storage.put(Arc::clone(&request), Attempt::Retry),
+    );
+    sealed.unwrap();
+    let first = first.unwrap().results;
+    assert!(matches!(first.concat()[..], [RecordResult::Throttled { .. }, RecordResult::Closed]), "{first:?}");
+    assert_eq!(again.unwrap().results, [[RecordResult::TooOld], [RecordResult::TooOld]]);
+    assert_eq!(world.texts(FIRST).await, ["a"; 50]);
     world.crash().await;
 }
 
