@@ -133,6 +133,25 @@ def a_restart_does_not_hide_the_gap_of_a_shard_whose_records_have_all_expired(st
     assert len(site.commands.json("consumer", "describe", "orders", "billing")["gaps"]) == 1
 
 
+def a_gap_covers_a_shard_without_a_checkpoint_but_no_empty_shard_and_no_new_group(start):
+    site = start()
+    site.create("orders", "24h", shards=4)
+    site.run("consume", "orders", "--group=billing", "--from=start", "--count=1")
+    progress = site.commands.json("consumer", "describe", "orders", "billing")["shards"]
+    client = clients.kinesis(site.members[0].api)
+    shards = zip(client.list_shards(StreamName="orders")["Shards"], progress, strict=True)
+    unread = next(shard for shard, own in shards if not own["sequence_number"])
+    hash_key = unread["HashKeyRange"]["StartingHashKey"]
+    client.put_record(StreamName="orders", PartitionKey="key", ExplicitHashKey=hash_key, Data=b"unread")
+    site.run_for(26 * HOUR)
+
+    gaps = site.commands.json("consumer", "describe", "orders", "billing")["gaps"]
+    assert [gap["shard_id"] for gap in gaps] == [unread["ShardId"]]
+    site.run("put", "orders", stdin=b"new")
+    site.run("consume", "orders", "--group=audit", "--from=start", "--count=1")
+    assert not site.commands.json("consumer", "describe", "orders", "audit").get("gaps")
+
+
 def a_confirmation_names_what_it_deletes_and_spares_protected_streams(start):
     site = start()
     for stream, retention in [("plain", "24h"), ("guarded", "24h"), ("long", "30d")]:

@@ -45,13 +45,17 @@ pub(super) async fn describe_lags(
     };
 
     let checkpoints = leases.iter().filter_map(|(_, lease)| lease.position.checkpoint());
-    let unread = checkpoints.map(|checkpoint| Unread::After(checkpoint.sequence_number)).collect();
+    let checkpoints = Vec::from_iter(checkpoints.map(|checkpoint| checkpoint.sequence_number));
     let group = group.with_leases(leases);
 
     // An older catalog would show a finished parent as an open shard.
     gateway.refresh().await?;
     let map = gateway.view.load().map.stream(resolved.key.stream).cloned().unwrap_or(resolved.map);
-    let progress = group.unfinished(&lineage(&map)).into_iter().map(|shard| {
+    let unfinished = group.unfinished(&lineage(&map));
+    let positions = Vec::from_iter(unfinished.iter().map(|shard| (*shard, group.lease(*shard).position)));
+    let unread = Unread::of_group(&checkpoints, &positions);
+
+    let progress = unfinished.into_iter().map(|shard| {
         let lease = group.lease(shard);
         let owner = lease.owner.and_then(|owner| group.workers.get(&owner).cloned());
         let checkpoint = lease.position.checkpoint();

@@ -6,6 +6,7 @@ use super::describe::{CONCURRENT_READS, first_record, probe};
 use crate::gateway::Gateway;
 use anabranch_api::{ExpiryGap, RequestContext};
 use anabranch_catalog::StreamMap;
+use anabranch_lease::Position;
 use anabranch_types::limits::RETENTION_MIN;
 use anabranch_types::{Counter, MapVersion, SequenceNumber, ShardId, Timestamp};
 use futures::StreamExt;
@@ -15,8 +16,33 @@ use std::time::Duration;
 #[derive(Clone, Copy)]
 pub(super) enum Unread {
     After(SequenceNumber),
-    /// A shard without a checkpoint, and a time before which the reader did not exist.
-    Whole(ShardId, Timestamp),
+    /// A shard without a checkpoint, from the counter `from` on. Records that arrived before `since` do not count.
+    Unbegun {
+        shard: ShardId,
+        from: Counter,
+        since: Timestamp,
+    },
+}
+
+impl Unread {
+    /// `positions` are those of a consumer group's unfinished shards.
+    ///
+    /// A group does not store when it started, and records that had expired by then are no loss. None that arrived
+    /// after a processed record had. A group without any checkpoint therefore gets no gap.
+    pub fn of_group(checkpoints: &[SequenceNumber], positions: &[(ShardId, Position)]) -> Vec<Unread> {
+        let of_records =
+            checkpoints.iter().filter(|number| number.counter != Counter::ZERO && !number.is_between_records());
+        let since = of_records.map(|number| Timestamp::from_millis(number.arrival_s * 1_000)).max();
+        let unbegun = positions.iter().filter_map(|&(shard, position)| {
+            let from = match position {
+                Position::Counter(counter) => counter,
+                Position::Timestamp(_) => Counter::ZERO,
+                Position::Checkpoint(_) | Position::End => return None,
+            };
+            Some(Unread::Unbegun { shard, from, since: since? })
+        });
+        checkpoints.iter().copied().map(Unread::After).chain(unbegun).collect()
+    }
 }
 
 /// No younger record has ever expired. The catalog does not keep earlier periods.
@@ -50,11 +76,12 @@ async fn gap(gateway: &Gateway, context: &RequestContext, map: &StreamMap, unrea
             let is_old = start < if number.counter == Counter::ZERO { horizon } else { latest };
             (is_own && is_old).then_some((number.epoch.shard, number.counter, start))?
         }
-        Unread::Whole(id, since) => {
-            let start = map.shard(id)?.opened.max(since);
-            (start < horizon).then_some((id, Counter::ZERO, start))?
+        Unread::Unbegun { shard, from, since } => {
+            let start = map.shard(shard)?.opened.max(since);
+            (start < horizon).then_some((shard, from.previous(), start))?
         }
     };
+    let has_had_records = matches!(unread, Unread::After(_)) && processed != Counter::ZERO;
     let Some(shard) = map.shard(id) else {
         let has_expired = id < map.shards().last()?.id;
         return has_expired.then_some(ExpiryGap { shard: id, start, end: latest });
@@ -62,7 +89,7 @@ async fn gap(gateway: &Gateway, context: &RequestContext, map: &StreamMap, unrea
 
     let unread = probe(gateway, context, map, shard, processed.next()).await?;
     // A restart forgets the newest record once all have expired. A checkpoint proves that the shard had some.
-    let is_caught_up = unread.newest.map_or(processed == Counter::ZERO, |newest| newest <= processed);
+    let is_caught_up = unread.newest.map_or(!has_had_records, |newest| newest <= processed);
     if is_caught_up || unread.visible_from <= start {
         return None;
     }

@@ -92,8 +92,9 @@ fn unread(leases: &[Lease], map: &StreamMap, table_created: Timestamp) -> Vec<Un
     let checkpoints = leases.iter().filter_map(|lease| lease.sequence_number()).map(Unread::After);
     let at_start =
         leases.iter().filter(|lease| lease.checkpoint == kcl::TRIM_HORIZON).filter_map(|lease| lease.shard());
-    let whole = at_start.chain(without_lease(&leases, map)).map(|shard| Unread::Whole(shard, table_created));
-    checkpoints.chain(whole).collect()
+    let unbegun = at_start.chain(without_lease(&leases, map));
+    let unbegun = unbegun.map(|shard| Unread::Unbegun { shard, from: Counter::ZERO, since: table_created });
+    checkpoints.chain(unbegun).collect()
 }
 
 fn best_match<'a>(leases: &'a [Lease], map: &StreamMap) -> Vec<&'a Lease> {
