@@ -80,6 +80,22 @@ def without_our_key_only_the_bundle_applies_and_an_ignored_endpoint_is_named(ser
     assert server.tls.encode() in configured(settings).run("agent", "--check", _agent_file(tmp_path), PROFILE).stderr
 
 
+@pytest.mark.parametrize(
+    "settings",
+    [
+        "anabranch_endpoint_url = URL",
+        "anabranch_endpoint URL",
+        "anabranch_endpoint =",
+        "[profile Staging]\nanabranch_endpoint = URL",
+    ],
+)
+def a_mistyped_endpoint_does_not_select_the_default_in_silence(server, configured, settings):
+    # The invalid region ends the command before it connects.
+    commands = configured(settings.replace("URL", server.tls), AWS_REGION="no region")
+    printed = commands.run("stream", "delete", "orders", PROFILE).stderr.decode()
+    assert "uses http://127.0.0.1:4567, because the profile staging has no anabranch_endpoint" in printed
+
+
 def only_a_doubtful_endpoint_of_our_own_fails_a_command(server, configured):
     broken = "ca_bundle = absent\nstray line\nendpoint_url = a\ns3 =\n  endpoint_url = b\n[unclosed"
     commands = configured(broken, server.tls, AWS_REGION=REGION, SSL_CERT_FILE=str(server.bundle))

@@ -60,7 +60,7 @@ pub(crate) fn or_default_endpoint(urls: Vec<String>, site: &Site) -> Vec<String>
         return urls;
     }
 
-    site.warn_if_ignored(&[DEFAULT_ENDPOINT.to_owned()]);
+    site.warn_of_default(DEFAULT_ENDPOINT);
     if let Some(warning) = ignored_endpoint(&[DEFAULT_ENDPOINT], |name| std::env::var(name).ok()) {
         note(&format!("WARNING: {warning}"));
     }

@@ -72,6 +72,19 @@ impl Site {
         Some(given.to_owned())
     }
 
+    /// A misspelt key, section or file name looks like a profile without an endpoint, so each such profile is named.
+    pub fn warn_of_default(&self, default: &str) {
+        let profile = &self.profile;
+        if self.endpoint_url.is_some() {
+            self.warn_if_ignored(&[default.to_owned()]);
+        } else if !profile.is_empty() {
+            note(&format!(
+                "WARNING: this command uses {default}, because the profile {profile} has no {ENDPOINT_KEY}; add that \
+                 key, or pass --endpoint"
+            ));
+        }
+    }
+
     /// For a command that falls back to the endpoints `used`.
     pub fn warn_if_ignored(&self, used: &[String]) {
         let used = used.join(",");
