@@ -143,12 +143,18 @@ impl State {
     pub fn check_streams(&self, path: &Path, source: &Identity, target: Option<&Identity>) -> anyhow::Result<()> {
         let sides =
             [("source", Some(&self.header.source), Some(source)), ("target", self.header.target.as_ref(), target)];
+        // An export's state is in its directory, and belongs to the files there.
+        let remedy = match self.header.target {
+            Some(_) => format!("delete {} and use an empty target", path.display()),
+            None => "use an empty target".to_owned(),
+        };
+
         for (side, saved, actual) in sides {
             let [was, is] = [saved, actual].map(|stream| stream.map_or("no stream".to_owned(), Identity::to_string));
             ensure!(
                 saved == actual,
-                "the {side} was deleted or re-created, or is another one: {0} belongs to {was}, but found {is}. Check \
-                 --{side}. To start a new copy, delete {0} and use an empty target",
+                "the {side} was deleted or re-created, or is another one: {} belongs to {was}, but found {is}. Check \
+                 --{side}. To start a new copy, {remedy}",
                 path.display()
             );
         }
