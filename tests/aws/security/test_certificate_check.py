@@ -1,7 +1,10 @@
 """`config check` names a certificate that peers reject, and fails only if the nodes could not connect."""
 
+import subprocess
+
 import pytest
 from authorities import Authority
+from cluster import wait_until
 from data_commands import Commands
 
 
@@ -43,3 +46,16 @@ def a_rejected_certificate_is_named(tmp_path, monkeypatch, certificate, keys, co
 
     assert text in printed if text else "cluster.tls" not in printed
     assert "can read every record" not in printed
+
+
+def an_expired_certificate_for_clients_gets_a_warning(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    certificate, key = Authority(tmp_path, "ca").issue(tmp_path / "node")
+    settings = {"data_dir": "data", "tls_listen": "127.0.0.1:4568", "tls_certificate": certificate, "tls_key": key}
+    settings |= {"listen": "127.0.0.1:4567", "access_key": "admin", "secret_key": "a-secret-for-a-test"}
+    commands = Commands("", **{f"ANABRANCH_SERVER_{name.upper()}": str(value) for name, value in settings.items()})
+    assert "expired" not in commands.error("config", "check", code=0)
+
+    certificate.write_bytes(subprocess.check_output(["openssl", "x509", "-in", certificate, "-key", key, "-days", "0"]))
+    # A certificate is valid throughout its last second.
+    wait_until(lambda: "tls.certificate expired at" in commands.error("config", "check", code=0), "the warning")

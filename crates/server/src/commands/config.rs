@@ -8,6 +8,7 @@ use crate::config::{
 use crate::data_dir;
 use crate::listeners::exposure_warning;
 use crate::node::{check_certificates, first_start_shortage, fit_to_disk};
+use anabranch_runtime::Env;
 use std::io::ErrorKind;
 use std::net::{SocketAddr, UdpSocket};
 use std::path::Path;
@@ -58,7 +59,7 @@ pub fn check(args: ServerArgs) -> Result<String, ConfigError> {
         [Some(config.listen), config.tls_listen, config.peer_listen].into_iter().flatten().filter_map(foreign_address),
     );
     warn(users_file_warnings(&config)?);
-    warn(check_certificates(&config).map_err(|error| unusable("a certificate", error))?);
+    warn(check_certificates(&config, Env::system().now()).map_err(|error| unusable("a certificate", error))?);
     if let Some(error) = key_file_error {
         return Err(ConfigError::Unusable(error));
     }

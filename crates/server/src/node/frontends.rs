@@ -26,7 +26,7 @@ use anabranch_grpc_api::{GrpcApi, GrpcOptions};
 use anabranch_http::{HttpOptions, HttpServer, TlsIdentity, TlsName, Verification};
 use anabranch_kms::Kms;
 use anabranch_runtime::{Env, MemoryBudget, OnFailure, TaskGroup};
-use anabranch_types::NodeId;
+use anabranch_types::{NodeId, Timestamp};
 use auth::{AuthConfig, Callers};
 use backends::Backends;
 use certificate::Certificate;
@@ -78,10 +78,14 @@ impl Listeners {
     }
 }
 
-/// Loads the configured certificates as a start does. Returns a warning, if there is one.
-pub(crate) fn check_certificates(config: &NodeConfig) -> anyhow::Result<Option<String>> {
-    config.tls.as_ref().map(Certificate::open).transpose()?;
-    super::peer_tls::check_files(config)
+/// Loads the configured certificates as a start does. Returns the warnings about them.
+pub(crate) fn check_certificates(config: &NodeConfig, now: Timestamp) -> anyhow::Result<Vec<String>> {
+    let certificate = config.tls.as_ref().map(Certificate::open).transpose()?;
+    let expired = certificate.and_then(|own| own.identity().expiry()).filter(|at| at.as_secs() < now.as_secs());
+    let expired = expired.map(|at| {
+        format!("a certificate in tls.certificate expired at {}, so clients will reject it: renew it", at.to_rfc3339())
+    });
+    Ok(expired.into_iter().chain(super::peer_tls::check_files(config)?).collect())
 }
 
 fn clone_listener(listener: &TcpListener) -> std::io::Result<TcpListener> {
