@@ -13,6 +13,7 @@ volume:
 
 existingSecret: anabranch-keys
 usersSecret: anabranch-users
+tierSecret: anabranch-tier-store
 tls:
   clientSecret: anabranch-certificate
 service:
@@ -25,11 +26,6 @@ config:
   tier:
     # Required: s3://BUCKET/PREFIX
     location: ""
-extraEnv:
-  - name: ANABRANCH_SERVER_TIER_ACCESS_KEY
-    valueFrom: {secretKeyRef: {name: anabranch-tier-store, key: access-key}}
-  - name: ANABRANCH_SERVER_TIER_SECRET_KEY
-    valueFrom: {secretKeyRef: {name: anabranch-tier-store, key: secret-key}}
 
 backup:
   enabled: true

@@ -59,6 +59,8 @@ streams: []
 existingSecret: ""
 # A Secret with users.toml.
 usersSecret: ""
+# A Secret with the access-key and secret-key of the object store in config.tier.
+tierSecret: ""
 
 # By default, the chart generates a certificate authority and a certificate.
 tls:

@@ -102,6 +102,12 @@ spec:
         - name: ANABRANCH_SERVER_CLUSTER_UPGRADE_WAIT_SECONDS
           value: {{ include "anabranch.seconds" (list "upgradeWaitSeconds" $root.Values.upgradeWaitSeconds) | quote }}
         {{- end }}
+        {{- with $root.Values.tierSecret }}
+        - name: ANABRANCH_SERVER_TIER_ACCESS_KEY
+          valueFrom: {secretKeyRef: {name: {{ quote . }}, key: access-key}}
+        - name: ANABRANCH_SERVER_TIER_SECRET_KEY
+          valueFrom: {secretKeyRef: {name: {{ quote . }}, key: secret-key}}
+        {{- end }}
         {{- with $root.Values.extraEnv }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

@@ -83,5 +83,14 @@ def a_missing_setting_is_named_before_any_pod_changes(changes, text):
     assert text in _helm("template", "anabranch", values=_values(**changes), live=[public], check=False).stderr
 
 
+def a_variable_of_the_site_does_not_remove_the_key_of_the_tier():
+    pods = _pods(_render(_values(extraEnv=[{"name": "OWN", "value": "1"}])))
+    variables = {one["name"]: one for one in pods["StatefulSet/anabranch"]["spec"]["containers"][0]["env"]}
+    secret = variables["ANABRANCH_SERVER_TIER_SECRET_KEY"]["valueFrom"]["secretKeyRef"]
+    assert "OWN" in variables and secret == {"name": "anabranch-tier-store", "key": "secret-key"}
+    with_key = {name for name, pod in pods.items() if "anabranch-tier-store" in str(pod)}
+    assert with_key == {"StatefulSet/anabranch", "Job/anabranch-config-check"}
+
+
 def a_public_certificate_needs_no_ca_file():
     assert "ANABRANCH_CA_FILE" not in str(_pods(_render(_values(tls={"clientIsPublic": True}))))
