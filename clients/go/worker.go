@@ -50,7 +50,8 @@ type Worker struct {
 // Run processes records until the context ends, a call fails permanently, or the handler fails. In each case it
 // checkpoints the records whose handler has succeeded, and leaves the group. It returns nil after a clean stop.
 //
-// The handler's context ends ten seconds after ctx, so that a stop lets the current call finish.
+// The handler's context ends one lease time after ctx, and at least ten seconds, so that a stop lets the current
+// call finish.
 func (w Worker) Run(ctx context.Context, handler func(context.Context, Record) error) error {
 	return w.run(ctx, 1, func(ctx context.Context, batch []Record) error { return handler(ctx, batch[0]) })
 }
@@ -68,10 +69,10 @@ func (w Worker) run(ctx context.Context, batchMax int, handler func(context.Cont
 		return err
 	}
 	lasting, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(closeTime, cancel) })()
 
 	m := &membership{Worker: w, request: w.request(), batchMax: cmp.Or(batchMax, w.MaxRecords), batchSize: firstBatchRecords}
 	m.keeper = keeper{control: link{client: &w.Client, activity: "calling"}, leaseTime: 10 * time.Second, wake: make(chan struct{}, 1)}
+	defer context.AfterFunc(ctx, func() { m.locked(func() { time.AfterFunc(max(m.leaseTime, closeTime), cancel) }) })()
 	m.handler = func(batch []Record) error { return handler(lasting, batch) }
 	var keeping sync.WaitGroup
 	keeping.Go(func() { m.keeper.run(lasting) })

@@ -58,6 +58,27 @@ func TestABatchThatOutlastsItsLeaseIsReportedAndReturnsInSmallerOnes(t *testing.
 	equal(t, strings.Contains(log.String(), "same name"), false)
 }
 
+func TestAStopLetsASlowCallFinishWithinItsLease(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 1)
+	f.put("slow", "end")
+	worker := f.worker(1)
+	worker.LeaseTime = time.Minute
+
+	ctx, stop := context.WithCancel(f.ctx)
+	err := worker.Run(ctx, func(ctx context.Context, _ Record) error {
+		stop()
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(closeTime + time.Second):
+			return nil
+		}
+	})
+	equal(t, err, nil)
+	equal(t, must(f.batches(worker, nil)), [][]string{{"end"}})
+}
+
 func TestOneOfTwoWorkersWithOneNameEndsWithTheCause(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, 1)
