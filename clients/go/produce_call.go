@@ -57,6 +57,10 @@ func (c *produceCall) run(ctx context.Context, link *link, failures int) error {
 
 	c.mutex.Lock()
 	c.unsent = nil
+	// The server responds to an open message that it accepts, before it reads a batch.
+	if !c.hasResponse && !link.isTemporary(err) {
+		clear(c.inFlight)
+	}
 	for _, r := range c.inFlight {
 		r.unknownSince = cmp.Or(r.unknownSince, r.sentAt)
 	}

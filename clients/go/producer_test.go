@@ -80,7 +80,9 @@ func TestAMissingStreamStopsTheProducer(t *testing.T) {
 	f := newFixture(t, 1)
 	producer := must(NewProducer(f.stream+"-missing", ProducerOptions{Client: f.client}))
 	must(producer.Put(f.ctx, "key", nil))
-	equal(t, AsError(producer.Flush(f.ctx)).Code, "ResourceNotFoundException")
+	failure := AsError(producer.Flush(f.ctx))
+	equal(t, failure.Code, "ResourceNotFoundException")
+	equal(t, failure.MayBeStored, false)
 	_, err := producer.Put(f.ctx, "key", nil)
 	equal(t, AsError(err).Code, "ResourceNotFoundException")
 }

@@ -32,6 +32,8 @@ class ProduceCall:
         self._invalid_keys: dict[int, Error] = {}
         self._record_credits = _FIRST_CREDITS.records
         self._byte_credits = _FIRST_CREDITS.bytes
+        self._has_response = False
+        self._was_rejected = False
         self._has_stored = False
 
     def run(self, link: Link) -> bool:
@@ -41,12 +43,14 @@ class ProduceCall:
         try:
             with link.attempt() as channel:
                 responses = RecordsStub(channel).Produce(self._requests(), timeout=_DEADLINE_SECONDS)
-                for index, response in enumerate(responses):
-                    self._outbox.settle(self._receive(response, is_first=index == 0))
+                for response in responses:
+                    self._outbox.settle(self._receive(response))
                 if self._in_flight:
                     raise Error("UNAVAILABLE", "the call ended without all results", "UNAVAILABLE")
         except Error as error:
             if not link.is_temporary(error):
+                # The server responds to an open message that it accepts, before it reads a batch.
+                self._was_rejected = not self._has_response
                 raise
             with self._outbox.changed:
                 self._retried = dict.fromkeys(self._outbox.pending, error) | self._retried
@@ -97,10 +101,11 @@ class ProduceCall:
             self._byte_credits -= record.size
         return request if records else None
 
-    def _receive(self, response: pb.ProduceResponse, is_first: bool) -> list[tuple[Pending, Stored | Error]]:
+    def _receive(self, response: pb.ProduceResponse) -> list[tuple[Pending, Stored | Error]]:
         results: list[tuple[Pending, Stored | Error]] = []
         with self._outbox.changed:
-            if is_first:
+            if not self._has_response:
+                self._has_response = True
                 self._opening.stream_uid = response.stream_uid or self._opening.stream_uid
             else:
                 self._record_credits += response.credits.records
@@ -131,7 +136,7 @@ class ProduceCall:
         with self._outbox.changed:
             self._sends_until = 0
             self._outbox.changed.notify_all()
-            for record in self._in_flight.values():
+            for record in () if self._was_rejected else self._in_flight.values():
                 record.unknown_since = min(record.unknown_since, record.sent_at)
 
             for number, record in self._outbox.pending.items():

@@ -101,7 +101,8 @@ def a_producer_stops_instead_of_writing_to_a_new_stream_of_its_name(node, client
     client.get_waiter("stream_not_exists").wait(StreamName=stream, WaiterConfig={"Delay": 0.05, "MaxAttempts": 1000})
     client.create_stream(StreamName=stream, ShardCount=1)
 
-    assert producer.put("key", b"late").exception(CALL_SECONDS_MAX).code == "ResourceNotFoundException"
+    late = producer.put("key", b"late").exception(CALL_SECONDS_MAX)
+    assert (late.code, late.may_be_stored) == ("ResourceNotFoundException", False)
     with pytest.raises(library.Error, match="ResourceNotFoundException"):
         producer.put("key", b"later")
     assert _data(client, stream, shard) == []
