@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 /// causes no rebuild.
 const CCACHE_COMPILERS: &str = "/usr/lib/ccache";
 /// Makes Cargo compile xtask again for another checkout (`.cargo/config.toml`).
-const _: Option<&str> = option_env!("ANABRANCH_CHECKOUT");
+const _: Option<&str> = option_env!("XTASK_CHECKOUT");
 /// Cargo runs this program for the crates of the workspace, and names their artifacts by its path.
 pub const WRAPPER_VARIABLE: &str = "RUSTC_WORKSPACE_WRAPPER";
 
