@@ -18,7 +18,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 pub use rows::SHARED_NAMES;
 
@@ -27,6 +27,8 @@ const EVENTS: u32 = 1 << 15;
 const TRIAL_TURNS: usize = 2;
 /// The time for the timers that have expired during a pause. It also keeps polls within their shards' limit.
 const RESUME_TIME: Duration = Duration::from_millis(25);
+/// A subscription ends after five minutes, and the load generator does not renew it.
+const CLIENT_AGE_MAX: Duration = Duration::from_secs(240);
 const HEAD: [&str; 8] =
     ["row", "load", "CPU µs/record", "ratio", "target", "client CPU µs/record", "bytes between nodes/record", "other"];
 
@@ -83,6 +85,26 @@ fn start(harness: &Harness, baseline: &Path, row: &Row) -> anyhow::Result<Pair> 
 
 /// Leaves both clusters running, unless the row counts their files.
 fn take_turns(harness: &Harness, pair: &mut Pair, row: &Row) -> anyhow::Result<[Costs; 2]> {
+    let turns = if harness.options.trial { TRIAL_TURNS } else { row.turns * harness.options.repeats() };
+    let mut costs = [Costs::default(), Costs::default()];
+    let mut opening_turns = 0;
+    while costs[0].turns_us.len() < turns {
+        take_turns_with_new_clients(pair, row, turns, &mut costs)?;
+        opening_turns += 1;
+    }
+
+    if row.counts_files() {
+        for (cluster, costs) in pair.iter_mut().zip(&mut costs) {
+            let records = costs.records / turns as f64 * (turns + opening_turns) as f64;
+            costs.stored_share = Some(measure::stored_share(harness, cluster, records)?);
+        }
+    }
+    Ok(costs)
+}
+
+/// Adds to `costs` until they have this many `turns`, or the clients are too old for another.
+fn take_turns_with_new_clients(pair: &mut Pair, row: &Row, turns: usize, costs: &mut [Costs; 2]) -> anyhow::Result<()> {
+    let opened = Instant::now();
     // The first turn opens the readers, which can take longer than a cluster may pause.
     for cluster in &mut *pair {
         cluster.spawn_generator(&row.command(cluster))?;
@@ -90,9 +112,7 @@ fn take_turns(harness: &Harness, pair: &mut Pair, row: &Row) -> anyhow::Result<[
     }
     let traffic = [Traffic::now(&pair[0].peers)?, Traffic::now(&pair[1].peers)?];
 
-    let turns = if harness.options.trial { TRIAL_TURNS } else { row.turns * harness.options.repeats() };
-    let mut costs = [Costs::default(), Costs::default()];
-    for turn in 0..turns {
+    for turn in costs[0].turns_us.len()..turns {
         // The order alternates, so that a drift favours neither.
         for side in [turn % 2, 1 - turn % 2] {
             if row.allows_pauses() {
@@ -100,18 +120,18 @@ fn take_turns(harness: &Harness, pair: &mut Pair, row: &Row) -> anyhow::Result<[
             }
             take_turn(&mut pair[side], &mut costs[side])?;
         }
+        if opened.elapsed() > CLIENT_AGE_MAX {
+            break;
+        }
     }
 
     pair.iter().try_for_each(|cluster| cluster.signal(Signal::CONT))?;
-    for ((cluster, costs), before) in pair.iter_mut().zip(&mut costs).zip(&traffic) {
-        costs.peer_bytes = Traffic::now(&cluster.peers)?.peer_bytes_since(before);
+    for ((cluster, costs), before) in pair.iter_mut().zip(costs).zip(&traffic) {
+        let peer_bytes = Traffic::now(&cluster.peers)?.peer_bytes_since(before);
+        costs.peer_bytes = peer_bytes.map(|bytes| bytes + costs.peer_bytes.unwrap_or(0));
         cluster.kill_client();
-        if row.counts_files() {
-            let with_first_turn = costs.records / turns as f64 * (turns + 1) as f64;
-            costs.stored_share = Some(measure::stored_share(harness, cluster, with_first_turn)?);
-        }
     }
-    Ok(costs)
+    Ok(())
 }
 
 fn take_turn(cluster: &mut Deployment, costs: &mut Costs) -> anyhow::Result<()> {
