@@ -1,10 +1,12 @@
-//! Merges the parts of large calls that wait for the same group (docs/internals/adr/0031-compression.md).
+//! Merges large calls that wait for the same stream (docs/internals/adr/0031-compression.md).
 //!
 //! A call with random keys gives each of many shards only a few records, and replicas and readers pay for each chunk.
-//! A stream therefore has few such puts in flight to a group. The parts that arrive meanwhile leave as one put. A part
-//! never waits for others while a turn is free.
+//! Such calls therefore take turns. Those that arrive while all turns are taken form a batch, which sends one put to
+//! each of its groups. A call never waits for others while a turn is free.
 //!
-//! The waiting calls drive their put together, so it needs no task, and it ends with the last of them.
+//! A turn lasts until the batch's last put has ended. With a turn for each group, only the slowest would get large puts.
+//!
+//! The waiting calls drive their puts together, so a put needs no task, and it ends with the last of them.
 
 use super::compression;
 use super::route::{IndexedRecord, SMALL_ITEM_BYTES, plain_bytes_max, shard_of};
@@ -21,7 +23,8 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::oneshot::{self, error::TryRecvError};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// A call whose average shard gets this many records or bytes gains too little.
 const SHARD_RECORDS_MAX: usize = 8;
@@ -31,9 +34,9 @@ const MERGED_BYTES_MAX: usize = 2 << 20;
 const MERGED_RECORDS_MAX: usize = 4_000;
 /// CPU time is short when calls are merged. So every item that can be compressed alone spares the replicas a bundle.
 const MERGED_SMALL_ITEM_BYTES: usize = 2 << 10;
-/// A put then leaves without a turn, so that `pacing.rs` sees the backlog of a slow group.
+/// A batch then leaves without a turn, so that `pacing.rs` sees the backlog of a slow group.
 const WAIT_MAX: Duration = Duration::from_millis(400);
-/// Each such part of the round trip between nodes allows as many puts in flight again.
+/// Each such part of the round trip between nodes allows as many turns again.
 const DISTANCE_STEP: Duration = Duration::from_millis(2);
 
 /// When a gateway merges calls.
@@ -41,7 +44,7 @@ const DISTANCE_STEP: Duration = Duration::from_millis(2);
 pub struct MergeOptions {
     /// Smaller calls never wait. Their leader gives them a shared log entry.
     pub call_records_min: usize,
-    /// The puts that one stream may have in flight to a nearby group.
+    /// The batches that one stream may have in flight to nearby groups.
     pub turns: usize,
 }
 
@@ -56,19 +59,34 @@ impl MergeOptions {
 #[derive(Default)]
 pub(crate) struct MergeQueues(Mutex<BTreeMap<QueueKey, Weak<Queue>>>);
 
-/// What the parts of one put must have in common.
+/// What the calls of one batch must have in common.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct QueueKey {
     stream: StreamUid,
     version: MapVersion,
-    group: GroupId,
     has_ids: bool,
 }
 
 struct Queue {
-    turns: Semaphore,
-    /// The put that accepts parts.
-    open: Mutex<Option<OpenPut>>,
+    turns: Arc<Semaphore>,
+    /// The batch that accepts calls.
+    open: Mutex<Option<OpenBatch>>,
+}
+
+struct OpenBatch {
+    turn: WeakShared<NextTurn>,
+    puts: BTreeMap<GroupId, OpenPut>,
+    /// Dropping it lets the batch leave without a turn.
+    _is_open: oneshot::Sender<()>,
+}
+
+/// Closes its batch before it yields.
+type NextTurn = BoxFuture<'static, Arc<Turn>>;
+
+/// Each put of a batch holds this while it is in flight.
+struct Turn {
+    _queue: Arc<Queue>,
+    _permit: Option<OwnedSemaphorePermit>,
 }
 
 /// Yields the outcome of each part, in the order in which they joined.
@@ -79,12 +97,11 @@ type Parts = Arc<Mutex<Vec<Weak<WaitingPart>>>>;
 struct OpenPut {
     parts: Parts,
     put: WeakShared<MergedPut>,
-    /// Dropping it lets the put leave without a turn.
-    _is_open: oneshot::Sender<()>,
 }
 
 /// One call's records for one group.
 struct WaitingPart {
+    group: GroupId,
     records: Vec<IndexedRecord>,
     /// One for each of `records`, or none.
     ids: Vec<RecordId>,
@@ -126,17 +143,18 @@ pub(super) async fn send(
         by_group.entry(shard_of(map, record).group).or_default().push((*position, record.clone()));
     }
 
-    let mut outcomes = Vec::with_capacity(by_group.len());
-    for (group, records) in by_group {
-        let key = QueueKey { stream: map.stream.uid, version: map.stream.version, group, has_ids: !ids.is_empty() };
+    let part_of = |(group, records): (GroupId, Vec<IndexedRecord>)| {
         let ids = records.iter().filter_map(|(position, _)| ids.get(*position)).copied().collect();
-        let part = Arc::new(WaitingPart { plain_bytes: plain_bytes_max(&records), records, ids, request_id, deadline });
-        let (put, nth) = queue_of(gateway, key).join(gateway, map, &part);
-        outcomes.push(async move {
-            let _owned = part;
-            put.await[nth].clone()
-        });
-    }
+        Arc::new(WaitingPart { group, plain_bytes: plain_bytes_max(&records), records, ids, request_id, deadline })
+    };
+    let parts: Vec<Arc<WaitingPart>> = by_group.into_iter().map(part_of).collect();
+
+    let key = QueueKey { stream: map.stream.uid, version: map.stream.version, has_ids: !ids.is_empty() };
+    let puts = queue_of(gateway, key).join(gateway, map, &parts);
+    let outcomes = parts.into_iter().zip(puts).map(|(part, (put, nth))| async move {
+        let _owned = part;
+        put.await[nth].clone()
+    });
     join_all(outcomes).await
 }
 
@@ -149,22 +167,65 @@ fn queue_of(gateway: &Gateway, key: QueueKey) -> Arc<Queue> {
     // A put that waits for the network uses no core.
     let round_trip = gateway.options.peers.as_ref().map_or(Duration::ZERO, PeerLinks::network_round_trip);
     let turns = gateway.options.merging.turns * (1 + round_trip.div_duration_f32(DISTANCE_STEP) as usize);
-    let queue = Arc::new(Queue { turns: Semaphore::new(turns), open: Mutex::default() });
+    let queue = Arc::new(Queue { turns: Arc::new(Semaphore::new(turns)), open: Mutex::default() });
     queues.retain(|_, queue| queue.strong_count() > 0);
     queues.insert(key, Arc::downgrade(&queue));
     queue
 }
 
 impl Queue {
-    /// Adds `part` to the open put, or to a new one. Returns that put, and the index of the part's outcome.
+    /// Adds the `parts` of one call to the open batch, or to a new one. Returns the put of each part, and the index of
+    /// its outcome.
     fn join(
         self: &Arc<Self>,
         gateway: &Gateway,
         map: &Arc<StreamMap>,
+        parts: &[Arc<WaitingPart>],
+    ) -> Vec<(Shared<MergedPut>, usize)> {
+        let mut open = self.open.lock();
+        let accepting = open.take().filter(|batch| batch.accepts(parts));
+        let waiting = accepting.and_then(|batch| Some((batch.turn.upgrade()?, batch)));
+        let (turn, mut batch) = waiting.unwrap_or_else(|| self.new_batch(gateway));
+
+        let puts = parts.iter().map(|part| batch.add(gateway, map, &turn, part)).collect();
+        *open = Some(batch);
+        puts
+    }
+
+    fn new_batch(self: &Arc<Self>, gateway: &Gateway) -> (Shared<NextTurn>, OpenBatch) {
+        let (is_open, closed) = oneshot::channel();
+        let turn = Arc::clone(self).wait_for_turn(gateway.clone(), closed).boxed().shared();
+        let weak = turn.downgrade().expect("nothing has polled it");
+        (turn, OpenBatch { turn: weak, puts: BTreeMap::new(), _is_open: is_open })
+    }
+
+    async fn wait_for_turn(self: Arc<Self>, gateway: Gateway, mut closed: oneshot::Receiver<()>) -> Arc<Turn> {
+        let permit = tokio::select! {
+            biased;
+            permit = Arc::clone(&self.turns).acquire_owned() => permit.ok(),
+            _ = &mut closed => None,
+            () = gateway.env.sleep(WAIT_MAX) => None,
+        };
+
+        // If this batch is closed already, the open one is a later batch.
+        self.open.lock().take_if(|_| closed.try_recv() == Err(TryRecvError::Empty));
+        Arc::new(Turn { _queue: self, _permit: permit })
+    }
+}
+
+impl OpenBatch {
+    fn accepts(&self, parts: &[Arc<WaitingPart>]) -> bool {
+        parts.iter().all(|part| self.puts.get(&part.group).is_none_or(|put| put.accepts(part)))
+    }
+
+    fn add(
+        &mut self,
+        gateway: &Gateway,
+        map: &Arc<StreamMap>,
+        turn: &Shared<NextTurn>,
         part: &Arc<WaitingPart>,
     ) -> (Shared<MergedPut>, usize) {
-        let mut open = self.open.lock();
-        if let Some(open) = open.as_ref().filter(|open| open.accepts(part))
+        if let Some(open) = self.puts.get(&part.group)
             && let Some(put) = open.put.upgrade()
         {
             let mut parts = open.parts.lock();
@@ -173,43 +234,29 @@ impl Queue {
         }
 
         let parts = Arc::new(Mutex::new(vec![Arc::downgrade(part)]));
-        let (is_open, closed) = oneshot::channel();
-        let put = Arc::clone(self).put_in_turn(gateway.clone(), Arc::clone(map), Arc::clone(&parts), closed);
-        let put = put.boxed().shared();
-        *open = put.downgrade().map(|put| OpenPut { parts, put, _is_open: is_open });
+        let put = put_in_turn(gateway.clone(), Arc::clone(map), Arc::clone(&parts), turn.clone()).boxed().shared();
+        self.puts.insert(part.group, OpenPut { parts, put: put.downgrade().expect("nothing has polled it") });
         (put, 0)
     }
+}
 
-    async fn put_in_turn(
-        self: Arc<Self>,
-        gateway: Gateway,
-        map: Arc<StreamMap>,
-        parts: Parts,
-        closed: oneshot::Receiver<()>,
-    ) -> Arc<[SentPart]> {
-        let _turn = tokio::select! {
-            biased;
-            turn = self.turns.acquire() => turn.ok(),
-            _ = closed => None,
-            () = gateway.env.sleep(WAIT_MAX) => None,
-        };
-        self.open.lock().take_if(|open| Arc::ptr_eq(&open.parts, &parts));
+async fn put_in_turn(gateway: Gateway, map: Arc<StreamMap>, parts: Parts, turn: Shared<NextTurn>) -> Arc<[SentPart]> {
+    let _turn = turn.await;
 
-        let parts = std::mem::take(&mut *parts.lock());
-        let Merged { mut records, ids, origins, request_id, deadline } = Merged::of(&parts);
-        let mut small_item_bytes = SMALL_ITEM_BYTES;
-        if parts.len() > 1 {
-            tracing::debug!(%request_id, calls = parts.len(), "calls were merged into one put");
-            small_item_bytes = MERGED_SMALL_ITEM_BYTES;
-        }
-        let mut packed = compression::split(&gateway, &map, &mut records, &ids, request_id, small_item_bytes).await;
-        debug_assert_eq!(packed.len(), 1, "one version of a stream routes a record to one group");
-        drop(records);
-
-        let packed = packed.pop().expect("a part has a record");
-        let sent = send::send(&gateway, &Holder::Stream(map.stream.uid), packed, deadline).await;
-        divide(&sent, &origins, parts.len()).into()
+    let parts = std::mem::take(&mut *parts.lock());
+    let Merged { mut records, ids, origins, request_id, deadline } = Merged::of(&parts);
+    let mut small_item_bytes = SMALL_ITEM_BYTES;
+    if parts.len() > 1 {
+        tracing::debug!(%request_id, calls = parts.len(), "calls were merged into one put");
+        small_item_bytes = MERGED_SMALL_ITEM_BYTES;
     }
+    let mut packed = compression::split(&gateway, &map, &mut records, &ids, request_id, small_item_bytes).await;
+    debug_assert_eq!(packed.len(), 1, "one version of a stream routes a record to one group");
+    drop(records);
+
+    let packed = packed.pop().expect("a part has a record");
+    let sent = send::send(&gateway, &Holder::Stream(map.stream.uid), packed, deadline).await;
+    divide(&sent, &origins, parts.len()).into()
 }
 
 impl OpenPut {

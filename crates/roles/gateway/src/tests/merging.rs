@@ -1,8 +1,9 @@
-//! Large calls that wait for one group share a put, and stay independent.
+//! Large calls that wait for one stream share a put, and stay independent.
 
-use super::world::{World, context, named};
+use super::world::{FakeStorage, World, context, named};
+use crate::GatewayOptions;
 use anabranch_api::{ErrorCode, Kinesis, Numbering, PutEntry, PutRecords, RequestContext};
-use anabranch_catalog::{ReshardStep, StreamMap};
+use anabranch_catalog::{FEATURE_LEVEL, ReshardStep, StreamMap};
 use anabranch_types::{HashKey, PartitionKey, RequestId, ShardId, WriterId};
 use futures::future::join_all;
 use futures::join;
@@ -26,13 +27,17 @@ fn call(number: u8) -> RequestContext {
     RequestContext { request_id: RequestId(number.into()), numbering, ..context() }
 }
 
-/// Each record holds its call's number and its position. Checks that a result names the shard of its own record.
 async fn put(world: &World, call: RequestContext) -> Result<(), ErrorCode> {
+    put_to(world, call, None).await
+}
+
+/// Each record holds its call's number and its position. Checks that a result names the shard of its own record.
+async fn put_to(world: &World, call: RequestContext, explicit_hash_key: Option<HashKey>) -> Result<(), ErrorCode> {
     let number = call.request_id.0 as u8;
     let entry = |position| PutEntry {
         data: vec![number, position].into(),
         partition_key: PartitionKey::new(format!("{number}.{position}")).unwrap(),
-        explicit_hash_key: None,
+        explicit_hash_key,
     };
     let request = PutRecords { stream: named("orders"), entries: (0..RECORDS).map(entry).collect() };
     let results = world.gateway.put_records(&call, request).await.map_err(|error| error.code)?.results;
@@ -66,6 +71,27 @@ async fn calls_that_arrive_during_a_put_share_the_next_and_keep_their_identities
     let ids: Vec<_> =
         world.storage.receipts.lock().iter().map(|(_, id)| vec![(id.writer.0 >> 64) as u8, id.number as u8]).collect();
     assert_eq!(stored, ids);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_turn_lasts_until_the_slowest_group_replies_but_a_call_awaits_only_its_own_groups() {
+    let storage = Arc::new(FakeStorage::default());
+    let mut world = World::of_groups(2, FEATURE_LEVEL, Arc::clone(&storage) as _, GatewayOptions::default());
+    world.storage = storage;
+    let map = world.active("orders", 64);
+    let slow = map.shards()[0].group;
+    let fast_shard = map.shards().iter().find(|shard| shard.group != slow).unwrap();
+    *world.storage.put_time.lock() = Some(PUT_TIME);
+    *world.storage.slow.lock() = Some((slow, 5 * PUT_TIME));
+
+    let begun = Instant::now();
+    let ends_at = async |number: u8, key| {
+        world.pass(u32::from(number - 1) * 2 * PUT_TIME).await;
+        put_to(&world, call(number), key).await.map(|()| begun.elapsed())
+    };
+    let ends = join!(ends_at(1, None), ends_at(2, None), ends_at(3, Some(fast_shard.range.start())));
+    assert_eq!(ends, (Ok(5 * PUT_TIME), Ok(10 * PUT_TIME), Ok(6 * PUT_TIME)));
+    assert_eq!(calls_by_put(&world), [vec![1], vec![2, 3]]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -200,6 +200,8 @@ pub struct FakeStorage {
     pub silent: Mutex<Option<GroupId>>,
     /// How long the reply to a stored put takes.
     pub put_time: Mutex<Option<Duration>>,
+    /// Replaces `put_time` for one group.
+    pub slow: Mutex<Option<(GroupId, Duration)>>,
     /// The leader's time. If set, puts issued more than ten seconds after it are rejected.
     pub clock: Mutex<Option<Timestamp>>,
     /// The request id, shard and records of each put.
@@ -281,7 +283,8 @@ impl StorageNode for FakeStorage {
                 self.receipts.lock().extend(item.ids.iter().map(|id| (item.shard.shard, *id)));
             }
         }
-        let put_time = *self.put_time.lock();
+        let slow = self.slow.lock().filter(|(group, _)| *group == request.group);
+        let put_time = slow.map(|(_, time)| time).or(*self.put_time.lock());
         Box::pin(async move {
             if let Some(time) = put_time {
                 tokio::time::timeout(time, pending::<()>()).await.unwrap_err();
