@@ -92,6 +92,10 @@ class Disk:
             # Somebody still has files open, which must not keep the others from being cleaned up.
             _run("umount", "--lazy", self.folder)
             raise
+        # A newer mount namespace, as from `ip netns exec`, keeps the file system alive, and the next mount would reuse
+        # it. Removing the mount point unmounts it in all namespaces.
+        self.folder.rmdir()
+        self.folder.mkdir()
 
     def cut_power(self):
         """What is not synced now never will be: each write and sync fails with EIO until `repair`."""

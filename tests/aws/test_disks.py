@@ -2,6 +2,7 @@
 
 import errno
 import os
+import subprocess
 
 import clients
 import disks
@@ -32,6 +33,15 @@ def _write(path, data):
     path.parent.mkdir(exist_ok=True)
     path.write_bytes(data)
     assert path.read_bytes() == data
+
+
+def a_disk_is_repaired_although_another_mount_namespace_has_it(disk):
+    command = ["unshare", "--mount", "sh", "-c", "echo ready && exec cat"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as other:
+        assert other.stdout.readline() == b"ready\n"
+        disk.cut_power()
+        disk.repair()
+        _write(disk.data / "new", SYNCED)
 
 
 def a_power_cut_drops_what_was_not_synced_and_nothing_else(disk):

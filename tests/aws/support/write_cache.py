@@ -37,7 +37,7 @@ class CachedDisk(Disk):
 
     def _unmount(self) -> None:
         super()._unmount()
-        # A mount namespace that another process has created meanwhile keeps the image open until it ends.
+        # The kernel detaches a loop device only after its last user has closed it.
         images = ["losetup", "--list", "--output", "BACK-FILE"]
         wait_until(lambda: bytes(self.image) not in subprocess.check_output(images), "the loop device to detach")
 
