@@ -25,7 +25,7 @@ LOST = int(os.environ.get("ANABRANCH_FIRE_LOST", "1"))
 ALL = int(os.environ.get("ANABRANCH_FIRE_ALL", "1"))
 SEED = int(os.environ.get("ANABRANCH_SEED", random.SystemRandom().randrange(2**32)))
 STREAM = "lines"
-SHARDS = 12
+SHARDS = 36
 WRITERS = 6
 BATCH_MAX = 20
 # What a producer waits before it goes on after a failure or a refusal, in seconds.

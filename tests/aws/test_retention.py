@@ -134,7 +134,7 @@ def a_retention_survives_kill_nine_right_after_the_answer_and_a_restart(start_no
 
 
 def every_node_shows_a_change_and_the_replicas_agree(start_cluster):
-    cluster = start_cluster("--stream", "shared:12")
+    cluster = start_cluster("--stream", "shared:36")
     members = cluster.running()
     first, last = clients.kinesis(members[0].api, attempts=5), clients.kinesis(members[-1].api, attempts=5)
     first.put_record(StreamName="shared", PartitionKey="key", Data=b"x")

@@ -92,8 +92,8 @@ def waiting_workers_follow_a_reshard_and_end_with_their_queue(own_node):
     with ThreadPoolExecutor(8) as pool:
         workers = [pool.submit(work) for _ in range(8)]
         try:
-            # Up to eight shards share one replication group.
-            queue.reshard(16)
+            # Up to 32 shards share one replication group.
+            queue.reshard(36)
             queue.put(range(30, 60))
             wait_until(lambda: len(received) >= 60, "all records")
             assert numbers(received) == list(range(60)) and queue.acknowledge(received) == []

@@ -206,8 +206,8 @@ def cloudwatch_and_prometheus_report_a_queue(own_node):
 def groups_without_a_leader_do_not_stall_the_others(start_cluster):
     cluster = start_cluster(nodes=4)
     queue = Queue(cluster.nodes[1].api).create()
-    # Up to eight shards share one replication group.
-    queue.reshard(16)
+    # Up to 32 shards share one replication group.
+    queue.reshard(36)
     puts = queue.put(range(40))
     wait_until(lambda: {put["ShardId"] for put in puts} <= set(cluster.shard_groups(queue.stream)), "the new shards")
     groups, claims = cluster.shard_groups(queue.stream), cluster.claims()

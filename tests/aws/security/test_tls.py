@@ -106,7 +106,8 @@ def a_relay_carries_tls_between_two_nodes_without_a_path(cluster, authority):
         proxy.tell("cut", 0, 1)
         proxy.tell("cut", 1, 0)
         clusters.wait_until(lambda: str(cluster.status(members[2].id)["faults"]).count("relays it") == 2, "the relay")
-        clients.kinesis(members[1].api).create_stream(StreamName=STREAM, ShardCount=12)
+        # Up to 32 shards share one replication group, whose leader might need no relay.
+        clients.kinesis(members[1].api).create_stream(StreamName=STREAM, ShardCount=36)
         records = [{"PartitionKey": str(key), "Data": b"x" * 10_000} for key in range(200)]
         for member in members:
             assert clients.kinesis(member.api).put_records(StreamName=STREAM, Records=records)["FailedRecordCount"] == 0
