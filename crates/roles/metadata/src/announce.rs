@@ -22,12 +22,14 @@ impl NotAMember {
     }
 }
 
-/// The remedy for the operator. It never suggests discarding a directory that the cluster still knows.
+/// The remedy for the operator. It never suggests discarding the directory, because a corrupt identity is rejected too.
 fn advice(rejection: &UpdateNodeError) -> &'static str {
     match rejection {
         UpdateNodeError::FeatureLevel { .. } => "Keep its data directory and start it with a newer version",
         UpdateNodeError::NotBootstrapped | UpdateNodeError::Unknown { .. } | UpdateNodeError::Incarnation { .. } => {
-            "Start it with an empty data directory to join as a new node"
+            "Keep its data directory. If `anabranch health` on another node reports no lost majority, start it with \
+             an empty one to join as a new node. If this is the only node, its identity.toml may be corrupt: save its \
+             records with `anabranch backup salvage`"
         }
     }
 }
@@ -137,7 +139,7 @@ mod tests {
     use anabranch_types::NodeId;
 
     #[test]
-    fn a_node_that_is_too_old_is_advised_to_keep_its_directory() {
+    fn a_rejected_node_is_advised_to_keep_its_directory() {
         let result = |rejection| NotAMember(rejection).to_string();
         let too_old = result(UpdateNodeError::FeatureLevel { cluster: 8, node: 7 });
         assert!(
@@ -145,9 +147,7 @@ mod tests {
             "{too_old}"
         );
         let unknown = result(UpdateNodeError::Unknown { node: NodeId(4) });
-        assert!(
-            unknown.ends_with("node 4 is not a member. Start it with an empty data directory to join as a new node"),
-            "{unknown}"
-        );
+        assert!(unknown.contains("node 4 is not a member. Keep its data directory"), "{unknown}");
+        assert!(unknown.contains("start it with an empty one to join as a new node"), "{unknown}");
     }
 }
