@@ -39,6 +39,10 @@ pub fn unused_variables(running: &str, environment: &Environment) -> Option<Stri
         known.extend(variables.map(|name| name.to_string_lossy().into_owned()));
         commands.extend(command.get_subcommands());
     }
+    if running == "server" {
+        // A client command reads it, but so does `dev`. A user therefore expects it to reach the server's log.
+        known.remove("ANABRANCH_LOG_FILTER");
+    }
     let of_keys = if running == "server" { of_keys } else { Vec::new() };
     known.extend(of_keys.iter().cloned());
     let describe = |name: &String| {
@@ -67,6 +71,13 @@ mod tests {
         let of_server = ["CONFIG", "JOIN", "SECRET", "ENDPOINT", "SERVER_CLUSTER_ZONE", "SERVER_SECRET_KEY"];
         assert_eq!(warning("server", &of_server), None);
         assert_eq!(warning("dev", &["ZONE", "SECRET", "PARENT", "OUTPUT"]), None);
+    }
+
+    #[test]
+    fn the_server_names_its_own_variable_for_the_log_filter() {
+        let of_server = warning("server", &["LOG_FILTER"]).unwrap();
+        assert!(of_server.ends_with("ANABRANCH_LOG_FILTER (use ANABRANCH_SERVER_TELEMETRY_LOG_FILTER)"), "{of_server}");
+        assert_eq!(warning("dev", &["LOG_FILTER"]), None);
     }
 
     #[test]
