@@ -93,7 +93,8 @@ def a_release_uploads_bad_objects_again(api, store, harm):
 def verify_repairs_an_object_and_nothing_is_released_or_given_up_before_that(api, store):
     records = _unreleased_objects(api, store, 1)
     run = Commands(api)
-    [path] = store.paths()
+    # The backlog is an estimate, so the remaining records can have a second object already.
+    path = store.paths()[0]
     del store.objects[path]
     assert b"repaired" in run.output("tier", "verify", "orders")
     assert b"repaired" not in run.output("tier", "verify", "orders")
