@@ -60,14 +60,19 @@ def the_rust_client_gets_whole_batches_from_the_start(new_stream, cleanup):
     assert next(_consume(stream, cleanup, metadata=[("anabranch-report-start", "1")])) == 1000
 
 
+def _check_out_release(folder):
+    """A shallow clone, such as that of `.ci/in-copy`, lacks the commit. Its origin has it."""
+    origin = programs.run("git", "config", "remote.origin.url", cwd=programs.ROOT, check=False).stdout.strip()
+    programs.run("git", "init", folder)
+    fetches = (["git", "fetch", "--depth=1", source, RELEASE] for source in (programs.ROOT, origin))
+    if all(programs.run(*fetch, cwd=folder, check=False).returncode for fetch in fetches):
+        pytest.skip("the clone lacks version 0.5.0: run `git fetch --unshallow`")
+    programs.run("git", "checkout", RELEASE, "--", "examples", "proto", cwd=folder)
+
+
 @pytest.fixture
 def released_worker(kind, tmp_path):
-    archive = tmp_path / "release.tar"
-    if programs.run(
-        "git", "archive", "-o", archive, RELEASE, "examples", "proto", cwd=programs.ROOT, check=False
-    ).returncode:
-        pytest.skip("the clone lacks version 0.5.0: run `git fetch --unshallow`")
-    programs.run("tar", "-xf", archive, cwd=tmp_path)
+    _check_out_release(tmp_path)
     if kind == "python":
         return [
             "env",
