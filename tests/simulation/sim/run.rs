@@ -126,7 +126,9 @@ fn live(cluster: &mut Cluster, plan: &Arc<Plan>) -> anyhow::Result<()> {
     cluster.enter(Phase::Converged);
     let all = "every shard is written to and read, and the replicas are identical";
     // The readers fetch the backlog of full links one after another, in short sessions.
-    let within = if plan.fills_links { plan.liveness * 3 } else { plan.liveness };
+    // The last worker awaits a checkpoint for each batch and shard in turn, which takes several round trips.
+    let has_distant_worker = plan.coordinates && plan.link_bytes_per_second.is_some();
+    let within = if plan.fills_links || has_distant_worker { plan.liveness * 3 } else { plan.liveness };
     until(cluster, all, within, |cluster| cluster.progress().is_done)?;
     // An aborted reshard may leave children behind. None is aborted in a run with only these crashes.
     if plan.crashes.is_some() { check_nothing_is_left(cluster) } else { Ok(()) }
