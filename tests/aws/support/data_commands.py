@@ -27,7 +27,7 @@ class Commands:
 
     def output(self, *arguments, stdin=b""):
         done = self.run(*arguments, stdin=stdin)
-        assert done.returncode == 0, done.stderr
+        assert done.returncode == 0, done.stderr + done.stdout[-2_000:]
         return done.stdout
 
     def error(self, *arguments, stdin=b"", code=1):

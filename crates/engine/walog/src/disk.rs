@@ -13,6 +13,7 @@ use crate::config::Options;
 use crate::format::batch::BatchHeader;
 use crate::format::layout::whole_blocks;
 use crate::format::segment_header::{FileName, SegmentHeader};
+use crate::stall::SyncCount;
 use crate::state::{Batch, checksummer};
 use crate::zero_ahead::ZeroAhead;
 
@@ -76,6 +77,7 @@ pub(crate) struct Disk {
     zero_ahead: Option<ZeroAhead>,
     /// Every batch up to this ordinal is synced.
     synced: u64,
+    syncs: SyncCount,
 }
 
 impl Disk {
@@ -83,7 +85,12 @@ impl Disk {
         let next_spare = spares.last().map_or(1, |last| last + 1);
         let dir = dir.to_owned();
         let recycled = BTreeSet::new();
-        Self { fs, dir, options, salt, spares, recycled, next_spare, head: None, zero_ahead: None, synced: 0 }
+        let syncs = SyncCount::default();
+        Self { fs, dir, options, salt, spares, recycled, next_spare, head: None, zero_ahead: None, synced: 0, syncs }
+    }
+
+    pub(crate) fn syncs(&self) -> SyncCount {
+        self.syncs.clone()
     }
 
     /// Continues at the end that recovery found.
@@ -112,8 +119,12 @@ impl Disk {
         result.map_err(|source| DiskError { action, path: self.path(name), source })
     }
 
+    fn sync_file(&self, name: FileName, file: &dyn File) -> Result<(), DiskError> {
+        self.at("sync", name, file.sync_data().inspect(|()| self.syncs.increment()))
+    }
+
     fn sync_dir(&self) -> Result<(), DiskError> {
-        let synced = self.fs.sync_dir(&self.dir);
+        let synced = self.fs.sync_dir(&self.dir).inspect(|()| self.syncs.increment());
         synced.map_err(|source| DiskError { action: "sync", path: self.dir.clone(), source })
     }
 
@@ -142,13 +153,14 @@ impl Disk {
 
     /// Makes the batch that was just written durable.
     pub(crate) fn sync(&mut self, batch: &Batch, file: &dyn File) -> Result<(), DiskError> {
-        let synced = file.sync_data();
+        let name = FileName::Segment(batch.place.segment);
+        let synced = self.sync_file(name, file);
         #[cfg(feature = "planted-bugs")]
         let synced = match self.options.planted {
-            Some(crate::planted::Bug::RetryFailedSync) => synced.or_else(|_| file.sync_data()),
+            Some(crate::planted::Bug::RetryFailedSync) => synced.or_else(|_| self.sync_file(name, file)),
             Some(_) | None => synced,
         };
-        self.at("sync", FileName::Segment(batch.place.segment), synced)?;
+        synced?;
         self.synced = batch.ordinal;
         Ok(())
     }
@@ -163,7 +175,7 @@ impl Disk {
         let segment_bytes = self.options.segment_bytes;
         let header = SegmentHeader { number, salt: self.salt, segment_bytes, first_batch };
         self.at("write", from, file.write_at(0, &header.encode()))?;
-        self.at("sync", from, file.sync_data())?;
+        self.sync_file(from, &*file)?;
         self.at("rename", from, self.fs.rename(&self.path(from), &self.path(to)))?;
         self.sync_dir()?;
 
@@ -266,7 +278,7 @@ impl Disk {
     /// log twice. The file is renamed only after its length is durable, because a crash could leave it short.
     fn reserve(&mut self, name: FileName, file: &dyn File, total: u64) -> Result<(), DiskError> {
         self.at("allocate", name, file.allocate(total))?;
-        self.at("sync", name, file.sync_data())?;
+        self.sync_file(name, file)?;
         let spare = self.next_spare;
         self.next_spare += 1;
         self.at("rename", name, self.fs.rename(&self.path(name), &self.path(FileName::Spare(spare))))?;

@@ -200,11 +200,11 @@ impl GroupLog {
         state.full.is_none() && state.index_bytes() <= options.index_bytes && state.bytes_since(slot.place) <= bytes_max
     }
 
-    /// Whether the disk has had pending writes of any group for two seconds without completing or failing one. Call it
+    /// Whether the disk has had pending writes of any group for two seconds without completing a sync. Call it
     /// periodically: each call compares with earlier ones.
     #[must_use]
     pub fn hangs(&self, now: Monotonic) -> bool {
-        self.shared.state.lock().hangs(now)
+        self.shared.state.lock().hangs(&self.shared.syncs, now)
     }
 
     fn append_as(&self, class: Class, entries: Vec<Entry>, done: Done) {

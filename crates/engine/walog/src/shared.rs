@@ -14,6 +14,7 @@ use crate::error::LogError;
 use crate::format::frame::frame_bytes;
 use crate::format::layout::{Location, SEGMENT_START, whole_blocks};
 use crate::group::Group;
+use crate::stall::SyncCount;
 use crate::state::{Batch, Completion, State};
 
 /// Batch buffers kept for reuse. One is filled while the other is written.
@@ -22,6 +23,8 @@ const BUFFERS_KEPT: usize = 2;
 pub(crate) struct Shared {
     pub state: Mutex<State>,
     pub disk: Mutex<Disk>,
+    /// Readable while a stalled writer holds `disk`.
+    pub syncs: SyncCount,
     /// Signalled when a batch is pending or the log is closing.
     pub work: Condvar,
     /// Signalled when a batch was written, which frees queue space.

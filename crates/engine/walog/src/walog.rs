@@ -85,11 +85,12 @@ impl Walog {
         let mut disk = Disk::new(fs, dir, Arc::clone(&options), recovered.salt, recovered.spares.clone());
         disk.resume(recovered.durable.segment, recovered.head_file.clone(), recovered.next_batch - 1);
         let state = Mutex::new(State::recovered(recovered, Arc::clone(&options)));
+        let syncs = disk.syncs();
         let disk = Mutex::new(disk);
         let dir = dir.to_owned();
         let work = Condvar::new();
         let queue_space = Condvar::new();
-        let shared = Arc::new(Shared { state, disk, work, queue_space, threaded, options, dir });
+        let shared = Arc::new(Shared { state, disk, syncs, work, queue_space, threaded, options, dir });
         Walog { shared, thread: Arc::new(Mutex::new(None)) }
     }
 

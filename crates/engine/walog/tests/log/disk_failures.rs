@@ -1,4 +1,4 @@
-//! Failed syncs and full disks.
+//! Failed syncs, slow syncs and full disks.
 
 use std::io;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 
 use anabranch_runtime::fs::{DIRECT_ALIGN, File, Fs, StdFs};
-use anabranch_types::GroupId;
+use anabranch_types::{GroupId, Monotonic};
 use anabranch_walog::{Driver, Entry, LogError, OnPoison, Options, Step, Walog};
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -22,6 +22,15 @@ pub(crate) struct FailingDisk {
     /// Even creating an empty file fails.
     names_full: Arc<AtomicBool>,
     pub writes: Arc<Mutex<Vec<Write>>>,
+    slow_syncs: Arc<Mutex<Option<SlowSyncs>>>,
+}
+
+/// Each sync takes one second of a simulated clock.
+#[derive(Debug)]
+struct SlowSyncs {
+    walog: Walog,
+    /// What the log reported in each second.
+    hangs: Vec<bool>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -41,6 +50,13 @@ struct FailingFile {
 impl FailingDisk {
     fn wrap(&self, inner: Arc<dyn File>) -> Arc<dyn File> {
         Arc::new(FailingFile { inner, disk: self.clone() })
+    }
+
+    fn begin_sync(&self) {
+        if let Some(slow) = self.slow_syncs.lock().as_mut() {
+            let now = Monotonic::from_secs(slow.hangs.len() as u64);
+            slow.hangs.push(slow.walog.group(GroupId(1)).hangs(now));
+        }
     }
 }
 
@@ -67,6 +83,7 @@ impl Fs for FailingDisk {
         StdFs.list(dir)
     }
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        self.begin_sync();
         StdFs.sync_dir(dir)
     }
     fn available_bytes(&self, dir: &Path) -> io::Result<u64> {
@@ -84,6 +101,7 @@ impl File for FailingFile {
         self.inner.write_at(position, bytes)
     }
     fn sync_data(&self) -> io::Result<()> {
+        self.disk.begin_sync();
         // Fails once and succeeds afterwards.
         let left = self.disk.fails_in.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1));
         if left == Ok(1) { Err(io::Error::other("injected sync failure")) } else { self.inner.sync_data() }
@@ -100,6 +118,24 @@ impl File for FailingFile {
     fn byte_len(&self) -> io::Result<u64> {
         self.inner.byte_len()
     }
+}
+
+#[test]
+fn a_slow_disk_does_not_hang_at_the_start_of_a_segment() {
+    let dir = tempfile::tempdir().expect("temporary directory");
+    let fs = FailingDisk::default();
+    let (walog, mut driver) = Walog::open_driven(Arc::new(fs.clone()), dir.path(), options()).expect("opens");
+    let log = walog.group(GroupId(1));
+    *fs.slow_syncs.lock() = Some(SlowSyncs { walog: walog.clone(), hangs: Vec::new() });
+
+    for index in 0..50 {
+        log.append(vec![entry(index)], Box::new(|result| result.expect("append")));
+        assert_eq!(driver.step(), Step::Wrote);
+    }
+
+    assert!(walog.stats().counters.segments_begun > 2);
+    let hangs = fs.slow_syncs.lock().take().expect("set above").hangs;
+    assert!(hangs.len() > 50 && !hangs.contains(&true), "{hangs:?}");
 }
 
 #[test]
