@@ -32,7 +32,9 @@ def _sync(path: Path) -> None:
 
 class CachedDisk(Disk):
     def __init__(self, medium: Disk) -> None:
-        super().__init__(medium.folder / "cached", DISK_MIB)
+        # Unmounting removes the mount point, which would fail on a medium without power.
+        super().__init__(medium.folder.with_name("cached"), DISK_MIB)
+        self.image = medium.folder / "image"
         self.medium = medium
 
     def _unmount(self) -> None:
