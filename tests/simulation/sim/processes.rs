@@ -28,9 +28,11 @@ const PLANTED_SEEDS_MAX: u64 = 200;
 const FOUND_WHERE_NODES_MOVE: Bug = Bug::AddsByOldView;
 /// For each bug, a seed that is known to find it. It is tried first.
 const LIKELY_SEEDS: [u64; Bug::ALL.len()] = [
-    4, 1, 1, 1, 1, 9, 1, 12, 1, 2, 2, 37, 4, 1, 2, 3, 4, 3, 8, 2, 4, 16, 2, 18, 9, 32, 6, 34, 34, 64, 48, 36, 49, 50,
+    4, 1, 1, 1, 1, 9, 1, 12, 1, 2, 2, 37, 4, 1, 2, 3, 4, 3, 8, 2, 4, 16, 2, 18, 9, 32, 6, 34, 41, 64, 48, 36, 49, 46,
     44, 47,
 ];
+/// How the message of a panic in the broker starts. The simulator's own checks are under `tests/`.
+const BROKER_PANIC: &str = "panicked at crates/";
 /// Progress is printed after this many runs.
 const PROGRESS_RUNS: usize = 20;
 /// The trace of a complete run has more lines than this.
@@ -146,7 +148,7 @@ fn seed_that_finds(bug: Bug, likely_seed: u64) -> anyhow::Result<u64> {
     let found = found.map_or_else(|| first_failing(1..=PLANTED_SEEDS_MAX, &words), |found| Ok(Some(found)))?;
     let (seed, failure_report) =
         found.with_context(|| format!("{name} was not found within {PLANTED_SEEDS_MAX} seeds"))?;
-    println!("   {name}: found by seed {seed}: {}", failure_report.lines().next().unwrap_or_default());
+    println!("   {name}: found by seed {seed}: {}", failure_report.trim().lines().next().unwrap_or_default());
     if bug == FOUND_WHERE_NODES_MOVE {
         let sound = simulate(&["--seed", &seed.to_string(), "--moves"])?;
         ensure!(sound.status.success(), "seed {seed} fails without {name} as well:\n{}", text(&sound.stdout));
@@ -162,15 +164,17 @@ fn on_all_cpus(work: impl Fn() -> anyhow::Result<()> + Sync) -> anyhow::Result<(
     })
 }
 
-/// Runs `seeds` with `words` in parallel until one fails. Returns that seed and its output.
+/// Runs `seeds` with `words` in parallel until one fails. Returns that seed and its report.
+///
+/// A run in which the broker panics does not count, because the simulator must find a bug without the assertions.
 fn first_failing(seeds: RangeInclusive<u64>, words: &[&str]) -> anyhow::Result<Option<(u64, String)>> {
     let (next, found) = (Mutex::new(seeds), Mutex::new(None));
     on_all_cpus(|| {
         while found.lock().is_none() {
             let Some(seed) = next.lock().next() else { break };
             let run = simulate(&[&["--seed", &seed.to_string()], words].concat())?;
-            if !run.status.success() {
-                found.lock().get_or_insert((seed, text(&run.stdout)));
+            if !run.status.success() && !text(&run.stderr).contains(BROKER_PANIC) {
+                found.lock().get_or_insert((seed, failure_report(&run)));
             }
         }
         Ok(())
@@ -233,7 +237,12 @@ fn simulate(words: &[&str]) -> anyhow::Result<Output> {
 
 fn failure_report(run: &Output) -> String {
     let failure_report = text(&run.stdout);
-    if failure_report.trim().is_empty() { last_lines(&text(&run.stderr), 20) } else { failure_report }
+    if !failure_report.trim().is_empty() {
+        return failure_report;
+    }
+
+    let errors = text(&run.stderr);
+    errors.find("panicked at").map_or_else(|| last_lines(&errors, 20), |start| errors[start..].to_owned())
 }
 
 fn text(bytes: &[u8]) -> String {
