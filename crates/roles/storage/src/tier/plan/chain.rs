@@ -96,6 +96,7 @@ impl Chain {
     /// Adds objects that fit, with their `first` and `last` readable headers.
     pub fn prepend(&mut self, numbers: Range<u64>, first: ObjectHeader, last: ObjectHeader) {
         let run = Run { first: numbers.start, generation: last.name.generation, source: self.source(last.name) };
+        self.name_missing(run, numbers.end);
         self.runs.insert(0, run);
         self.oldest = Some(first);
         if self.newest.is_none() {
@@ -104,8 +105,32 @@ impl Chain {
         }
     }
 
+    /// Assigns a generation to the missing objects between an `earlier` run, which ends before `first`, and the chain.
+    /// An operator can restore them only under their own names.
+    ///
+    /// The next header has their last record. If that is of a later generation, the earlier run cannot have written it.
+    fn name_missing(&mut self, earlier: Run, first: u64) {
+        let Some((later, next)) = self.runs.first_mut().zip(self.oldest.as_ref()) else { return };
+        let Some(last) = next.previous.filter(|_| first < later.first && later.first == next.name.number) else {
+            return;
+        };
+        let generation = (0..later.generation).find(|own| last.counter <= generation_end(*own));
+
+        match generation {
+            None => later.first = first,
+            Some(generation) if generation > earlier.generation && later.source == earlier.source => {
+                self.runs.insert(0, Run { first, generation, ..earlier });
+            }
+            Some(_) => {}
+        }
+    }
+
     /// `None` unless the chain continues `row`. The caller must add the bytes of the returned object, which no header has.
     pub fn join(mut self, row: &TierRow) -> Option<(Extension, ObjectHeader)> {
+        if let Some(last) = row.next.checked_sub(1) {
+            self.name_missing(row.run_of(last), row.next);
+        }
+
         let oldest = self.oldest.filter(|oldest| follows(oldest, row.next, row.uploaded))?;
         let newest = self.newest?;
         let starts_later = row.next == 0 && self.runs[0].first > 0;

@@ -99,3 +99,30 @@ async fn unused_objects_stay_until_a_later_record_has_expired_and_its_grace_peri
         }
     }
 }
+
+#[tokio::test]
+async fn objects_that_are_missing_during_a_takeover_keep_their_generation() {
+    let upload = Event::Upload { puts: 1 };
+    for (known, missing) in [(1, 2..3), (1, 3..4), (1, 4..5), (1, 2..4), (2, 2..3), (2, 2..4)] {
+        // Each of three generations uploads two objects. The disk's image has the first `known` ones.
+        let mut world = World::new(None);
+        for number in 1..=6 {
+            world.undergo(upload);
+            if number == known {
+                world.undergo(Event::Save);
+            }
+            if number == 2 || number == 4 {
+                world.undergo(Event::RollBack { puts: 0 });
+                world.work(Work::TakeOver { has_whole_catalog: false }).await;
+            }
+        }
+
+        world.store.0.lock().retain(|_, object| !missing.contains(&object.header.name.number));
+        world.undergo(Event::RollBack { puts: 0 });
+        world.work(Work::TakeOver { has_whole_catalog: false }).await;
+
+        let row = world.row();
+        let generations = Vec::from_iter((0..row.next).map(|number| row.run_of(number).generation));
+        assert_eq!(generations, [0, 0, 1, 1, 2, 2], "{known} known, {missing:?} missing");
+    }
+}
