@@ -155,6 +155,16 @@ def a_start_serves_every_record_or_all_return_with_the_intact_file(original, sta
     assert 0 < len(failed) < len(names)
 
 
+def a_corrupt_block_of_the_catalog_stops_the_start_with_a_remedy(original, tmp_path, capfd):
+    directory = _copy(original, tmp_path / "node")
+    table = sorted(directory.glob("groups/00000/*.sst"))[1]
+    # The stop flushes a newer file, so the store then opens without reading this one.
+    assert _serves_all(directory)
+    table.write_bytes(_flipped(table.read_bytes(), 10))
+    assert not _serves_all(directory)
+    assert re.search("the catalog is corrupt: .* To recover", capfd.readouterr().err)
+
+
 @pytest.mark.parametrize("group", ["00000", "00001"])
 @pytest.mark.parametrize("corrupt", [_flip_a_length, _flip, _remove])
 def a_corrupt_manifest_deletes_no_file_and_a_salvage_has_every_record(

@@ -1,10 +1,12 @@
 //! Startup errors.
 
+use super::log_witness::REMEDY;
 use crate::config::ConfigError;
 use crate::data_dir::DataDirError;
 use anabranch_http::TlsError;
 use anabranch_metadata::MetadataError;
 use anabranch_storage::HostingError;
+use anabranch_store::StoreError;
 use anabranch_types::{DATA_LOSS_REMEDY, GroupId};
 use std::path::PathBuf;
 
@@ -38,7 +40,9 @@ pub enum StartError {
     #[error("cannot prepare the state stores")]
     SharedStore(#[source] anabranch_store::OpenError),
     #[error("cannot read the catalog")]
-    Catalog(#[from] anabranch_metadata::OpenError),
+    Catalog(#[source] anabranch_metadata::OpenError),
+    #[error("the catalog is corrupt: {reason}. {REMEDY}")]
+    CatalogCorrupt { reason: String },
     #[error("the metadata service did not start")]
     Metadata(#[from] MetadataError),
     /// The data directory cannot be initialized.
@@ -94,6 +98,17 @@ pub enum StartError {
     Address(#[from] anabranch_catalog::InvalidAddress),
     #[error("a component panicked during startup: {0}")]
     Panicked(String),
+}
+
+impl From<anabranch_metadata::OpenError> for StartError {
+    fn from(error: anabranch_metadata::OpenError) -> Self {
+        match error {
+            anabranch_metadata::OpenError::Store(StoreError::Corrupt { reason, .. }) => {
+                StartError::CatalogCorrupt { reason }
+            }
+            other => StartError::Catalog(other),
+        }
+    }
 }
 
 impl From<tokio::task::JoinError> for StartError {

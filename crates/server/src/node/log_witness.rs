@@ -6,9 +6,9 @@ use anabranch_types::DATA_LOSS_REMEDY;
 use anabranch_walog::GroupLog;
 use bytes::Bytes;
 
-const REMEDY: &str = "To recover, run `anabranch backup salvage` or restore a backup if this is a single-node cluster; \
-                      otherwise keep the directory, and join as a new node with an empty one only if `anabranch health` \
-                      on another node reports no lost majority";
+pub(super) const REMEDY: &str = "To recover, run `anabranch backup salvage` or restore a backup if this is a \
+    single-node cluster; otherwise keep the directory, and join as a new node with an empty one only if \
+    `anabranch health` on another node reports no lost majority";
 
 /// Adds the way out to the error of a corrupt store, unless a quarantine has named it.
 pub(super) fn with_remedy(mut error: ProviderError) -> ProviderError {
