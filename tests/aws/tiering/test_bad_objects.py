@@ -165,6 +165,8 @@ def an_object_that_spans_two_buckets_is_checked_for_each(start_node, store, tmp_
     wait_for_release(api, "orders")
     assert payloads(_from(api, "AFTER_SEQUENCE_NUMBER", StartingSequenceNumber=max(early.values()))) == late
     assert (b"given up" in run.output("tier", "verify", "orders")) == (harm == "missing")
+    backup = run.run("backup", "create", tmp_path / "backups", "--refer-to-tier")
+    assert backup.returncode == 0 and (b"given up" in backup.stderr) == (harm == "missing"), backup.stderr
     assert harm == "missing" or read(api, "orders") == early | late
 
 

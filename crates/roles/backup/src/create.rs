@@ -88,6 +88,7 @@ impl Job<'_> {
             self.record_backup(node, &manifest, Duration::ZERO).await;
             let result = if manifest.is_complete() { "complete" } else { "incomplete" };
             (self.report)(&format!("backup {} is {result}", manifest.id));
+            self.warn_of_given_up_records(&manifest);
             let mut created = upload.created(&manifest);
             if !upload.shared.has_diverged.get() && !has_pinned && options.keep != Keep::default() {
                 let (deleted, mut garbage) =

@@ -14,7 +14,8 @@ pub(crate) use objects::TierReader;
 
 use crate::call::Call;
 use crate::error::{BackupError, unreadable};
-use crate::manifest::{Position, Records, time_of};
+use crate::job::Job;
+use crate::manifest::{Manifest, Position, Records, time_of};
 use crate::outage::available;
 use crate::upload::Upload;
 use anabranch_catalog::{ShardMap, TierSettings};
@@ -87,6 +88,20 @@ pub(crate) fn exported_row(
 fn reads_other_folder(row: &TierRow, own: ClusterId) -> bool {
     let mut visible = row.runs().filter(|(_, numbers)| numbers.end > row.first);
     visible.any(|(run, _)| run.source.is_some_and(|(cluster, _)| cluster != own))
+}
+
+impl Job<'_> {
+    /// A backup does not read the objects that it refers to, so it lists no gap for these records.
+    pub(crate) fn warn_of_given_up_records(&self, manifest: &Manifest) {
+        let references = manifest.streams.values().flat_map(|records| records.tier.values());
+        let shards = references.filter(|reference| !reference.row.lost.is_empty()).count();
+        if shards > 0 {
+            self.warn(format!(
+                "the backup refers to records that were given up in the tier (shards: {shards}), so its restore may need \
+                 --allow-gaps: `anabranch tier verify STREAM` lists them"
+            ));
+        }
+    }
 }
 
 impl Upload<'_> {

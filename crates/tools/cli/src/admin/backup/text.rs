@@ -12,7 +12,8 @@ pub(super) const VERIFY_REMEDY: &str = "the location has corrupt objects. If the
 
 pub(super) const GAPS_REMEDY: &str = "the backup is incomplete, because the cluster could not read some of its data. It \
     has all the rest, which `anabranch backup restore --allow-gaps` restores. Start any stopped node, and look for a lost \
-    majority or a failing tier in `anabranch health`: each backup tries again";
+    majority or a failing tier in `anabranch health`: each backup tries again. Records that were given up in the tier \
+    stay a gap until they expire or are trimmed";
 
 fn missing(ranges: &[MissingRange]) -> String {
     first_missing(ranges, SHARDS_MAX)
