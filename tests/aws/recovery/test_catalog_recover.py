@@ -110,6 +110,42 @@ def three_nodes_continue_from_a_survivor_that_has_missed_a_stream(make_cluster, 
     assert_restorable(survivor.api, tmp_path / "backups")
 
 
+def a_corrupt_group_of_the_only_survivor_waits_for_a_new_node_while_the_others_serve(make_cluster):
+    cluster = make_cluster(groups=2).start_at([None] * 3, f"{STREAM}:1", "--no-limits")
+    survivor, replaced, _ = cluster.nodes.values()
+    commands = _commands(survivor)
+    commands.output("stream", "create", "discarded", "--shards=1")
+    group = wait_until(lambda: cluster.shard_groups("discarded"), "the stream in the status")[SHARD]
+    assert group != cluster.shard_groups(STREAM)[SHARD]
+    kept = put(survivor.api, STREAM)
+    discarded = put(survivor.api, "discarded")
+    commands.output("group", "verify")
+    survivor.stop()
+    _lose(cluster, {2, 3})
+    (manifest,) = survivor.data.glob(f"groups/{group:05}*/MANIFEST-*")
+    manifest.write_bytes(manifest.read_bytes()[::-1])
+    survivor.start()
+
+    command = [*recover_command({2, 3}), "--discard-corrupt"]
+    advice = f"group {group} stays stopped"
+    wait_until(lambda: advice in str(_plan(survivor, *command)["waiting"]), "the corrupt group in the plan")
+    assert advice in commands.error(*command, "--yes").splitlines()[-1]
+    wait_until(lambda: commands.run("tail", STREAM, "--exit-at-end").returncode == 0, "the other group")
+    assert read(survivor.api, STREAM) == kept
+
+    # The new node has a lost one's address, as in a StatefulSet.
+    shutil.rmtree(replaced.data)
+    replaced.start()
+    cluster.nodes[replaced.id] = replaced
+    commands.output(*command, "--yes")
+    cluster.add("--no-limits", "--key-file", str(cluster.key_file))
+    commands.output("health", "--wait", "--timeout", 100)
+    later = put(survivor.api, "discarded")
+    assert min(later.values()) > max(discarded.values())
+    assert read(survivor.api, "discarded") == later
+    assert read(survivor.api, STREAM) == kept
+
+
 def lost_nodes_remember_their_removal_until_their_directories_are_marked_as_restored(make_cluster, tmp_path):
     cluster = _start(make_cluster, 3)
     survivor, *lost = cluster.nodes.values()

@@ -23,7 +23,7 @@ pub struct RecoveryStatus {
     pub plan: RecoveryPlan,
     /// The streams that have shards in the planned groups, or else in the recovered ones, by name.
     pub streams: Vec<AffectedStream>,
-    /// One sentence for each thing that a running recovery waits for.
+    /// One sentence for each thing that a running recovery waits for, or that the catalog's recovery will leave to do.
     pub waiting: Vec<String>,
     /// The nodes that are not named and do not respond either.
     pub silent_nodes: Vec<u64>,

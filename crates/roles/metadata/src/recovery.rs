@@ -24,8 +24,16 @@ pub enum RecoveryRejected {
          `anabranch backup salvage`, and then pass --discard-corrupt to continue without them"
     )]
     Corrupt { group: GroupId, node: NodeId },
-    #[error("no node is free for an empty replica of group {0}: add a storage node")]
+    #[error(
+        "group {0} stays stopped, because no node is free for its empty replica: add a storage node, and run the \
+         command again"
+    )]
     NoFreeNode(GroupId),
+    #[error(
+        "group {0} has no usable replica, and no restored node is free for an empty one: restore other copies, or use \
+         `anabranch backup salvage`"
+    )]
+    NoFreeRestoredNode(GroupId),
     #[error(
         "the catalog does not respond: see `anabranch health`. If most of its voters are gone for ever, add them all \
          to --lost-nodes"
@@ -68,15 +76,19 @@ impl RecoveryPlanner<'_> {
     /// # Errors
     /// [`RecoveryRejected`] names the next step.
     pub fn plan(&self) -> Result<BeginRecovery, RecoveryRejected> {
-        let command = self.command(self.map.generation() + 1, false)?;
+        let (command, unplaced) = self.command(self.map.generation() + 1, false)?;
+        if let Some(group) = unplaced.first() {
+            return Err(RecoveryRejected::NoFreeNode(*group));
+        }
         if !command.groups.is_empty() {
             command.check(self.map)?;
         }
         Ok(command)
     }
 
-    /// On restored disks, every group may have lost its end.
-    fn command(&self, generation: u8, is_restored: bool) -> Result<BeginRecovery, RecoveryRejected> {
+    /// Also returns the groups that the command leaves out, because they have neither a survivor nor a free node.
+    /// On restored disks, every group may have lost its end, so none may be left out.
+    fn command(&self, generation: u8, is_restored: bool) -> Result<(BeginRecovery, Vec<GroupId>), RecoveryRejected> {
         if let Some(node) = self.lost_nodes.iter().find(|node| **node >= self.map.next_node()) {
             return Err(RecoveryRejected::NoNode(*node));
         }
@@ -85,10 +97,22 @@ impl RecoveryPlanner<'_> {
         if let Some(node) = lost_nodes.iter().find(|node| self.reports.contains_key(node)) {
             return Err(RecoveryRejected::Responds(*node));
         }
+
         let dead =
             self.map.groups().filter(|group| group.id != GroupId::METADATA && (is_restored || self.is_dead(group)));
-        let groups = dead.map(|group| Ok((group.id, self.sources(group)?))).collect::<Result<_, RecoveryRejected>>()?;
-        Ok(BeginRecovery { generation, lost_nodes, groups })
+        let mut groups = BTreeMap::new();
+        let mut unplaced = Vec::new();
+        for group in dead {
+            let sources = self.sources(group)?;
+            if !sources.is_empty() {
+                groups.insert(group.id, sources);
+            } else if is_restored {
+                return Err(RecoveryRejected::NoFreeRestoredNode(group.id));
+            } else {
+                unplaced.push(group.id);
+            }
+        }
+        Ok((BeginRecovery { generation, lost_nodes, groups }, unplaced))
     }
 
     fn is_lost(&self, node: NodeId) -> bool {
@@ -116,7 +140,7 @@ impl RecoveryPlanner<'_> {
         (is_stuck && self.discards_corrupt) || (may_lack_majority && confirmed_leader(self.reports, group).is_none())
     }
 
-    /// The nodes of the group's survivors, or else a node for an empty replica.
+    /// The nodes of the group's survivors, or else a node for an empty replica, if one is free.
     fn sources(&self, group: &Group) -> Result<BTreeSet<NodeId>, RecoveryRejected> {
         let copies = group.voters().chain(self.map.fallback(group.id));
         let left: Vec<&Replica> = copies.filter(|replica| !self.is_lost(replica.node)).collect();
@@ -137,6 +161,6 @@ impl RecoveryPlanner<'_> {
         let active = self.map.active_nodes(NodeRole::Storage).map(|node| node.id);
         let free = active.filter(|node| group.replicas.iter().all(|replica| replica.node != *node));
         let emptiest = free.filter_map(|node| Some((self.reports.get(&node)?.len(), node))).min();
-        emptiest.map(|(_, node)| [node].into()).ok_or(RecoveryRejected::NoFreeNode(group.id))
+        Ok(emptiest.into_iter().map(|(_, node)| node).collect())
     }
 }

@@ -43,6 +43,8 @@ pub struct CatalogPlan {
     pub map: Arc<ShardMap>,
     pub feature_level: u16,
     pub command: RecoverCatalog,
+    /// The groups that need a new node, and then a recovery of their own. No node can join before the catalog runs.
+    pub unplaced: Vec<GroupId>,
     /// Precede the command. They finish a waiting upgrade, and protect the folders in the tier.
     preparations: Vec<Bytes>,
     end: LogId,
@@ -102,7 +104,7 @@ impl CatalogRecoverer {
 
         let mut recovery = catalog.next_recovery(marks, self.metadata.env.clock.wall());
         recovery.generation = request.generation.unwrap_or(recovery.generation);
-        let others = planner.command(recovery.generation, is_restored)?;
+        let (others, unplaced) = planner.command(recovery.generation, is_restored)?;
         let command = RecoverCatalog { survivor: self.node, recovery, others };
         command.check(&map)?;
 
@@ -113,7 +115,7 @@ impl CatalogRecoverer {
         let streams = survivors.values().flat_map(|survivor| &survivor.tier_folders).copied().collect();
         let preparations = upgrades.chain([NoteTierFolders { streams }.encode()]).collect();
         let feature_level = catalog.cluster().map_or(0, |cluster| cluster.feature_level);
-        Ok(CatalogPlan { map, feature_level, command, preparations, end })
+        Ok(CatalogPlan { map, feature_level, command, unplaced, preparations, end })
     }
 
     /// The recovery commits the whole log, and the commit mark lags.

@@ -194,6 +194,7 @@ fn describe_with_catalog(plan: &CatalogPlan, survivors: &BTreeMap<NodeId, Surviv
     let catalog = DeadGroup { survivors: vec![plan.command.survivor.0], ..DeadGroup::default() };
     status.plan.groups.insert(0, catalog);
     status.plan.finishes_upgrade = plan.feature_level < CATALOG_RECOVERY_LEVEL;
+    status.waiting = plan.unplaced.iter().map(|group| RecoveryRejected::NoFreeNode(*group).to_string()).collect();
 
     let recovery = &plan.command.recovery;
     status.catalog = Some(PlannedCatalog { generation: recovery.generation, is_restored: !recovery.marks.is_empty() });

@@ -21,6 +21,8 @@ const EXPIRY_ADVICE: &str = "No record expires for an hour from the start of the
 const LOST_FOLDERS_ADVICE: &str = "Copy them to keep them. The folder of a lost shard is deleted with its stream, or with \
                                    the later records of a new shard that reuses its ID, after the tier's grace period. \
                                    That of a lost stream stays.";
+const TIER_GENERATION_NOTE: &str = "If the tier has objects of this generation or a later one, their groups move above it. \
+                                    A node then logs the number with `the tier is newer than the disks`.";
 const VERIFY_ADVICE: &str = "After the recovery, `anabranch tier verify STREAM` lists all objects that a stream no longer \
                              uses, and when they are deleted.";
 
@@ -87,6 +89,7 @@ pub(super) async fn recover(args: &RecoverArgs) -> anyhow::Result<()> {
             "The catalog is recovered in generation {}. Check each stream's retention, encryption and policy.",
             catalog.generation
         ));
+        lines.extend(planned.streams.iter().any(|stream| stream.keeps_tier).then(|| TIER_GENERATION_NOTE.to_owned()));
         lines.push(EXPIRY_ADVICE.to_owned());
     }
     for group in &recovered {
@@ -162,6 +165,7 @@ fn plan_lines(status: &RecoveryStatus) -> Vec<String> {
         let restored = if catalog.is_restored { "The disks were restored, so all groups are recovered. " } else { "" };
         lines.push(format!("{restored}New records get generation {}.", catalog.generation));
         lines.extend(catalog.is_restored.then(|| generation_warning(catalog.generation)));
+        lines.extend(status.waiting.iter().map(|step| format!("WARNING: after this recovery, {step}.")));
         lines.push(EXPIRY_ADVICE.to_owned());
     }
     for dead in groups {
