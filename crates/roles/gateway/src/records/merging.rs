@@ -32,8 +32,9 @@ const SHARD_BYTES_MAX: usize = 8 << 10;
 /// The limits of a merged put. They are within those of a Produce call.
 const MERGED_BYTES_MAX: usize = 2 << 20;
 const MERGED_RECORDS_MAX: usize = 4_000;
-/// CPU time is short when calls are merged. So every item that can be compressed alone spares the replicas a bundle.
-const MERGED_SMALL_ITEM_BYTES: usize = 2 << 10;
+/// A merged put stays a bundle while its items are smaller than this. Compressed alone, they would take a quarter more
+/// disk space than the same calls without merging.
+const MERGED_SMALL_ITEM_BYTES: usize = 8 << 10;
 /// A batch then leaves without a turn, so that `pacing.rs` sees the backlog of a slow group.
 const WAIT_MAX: Duration = Duration::from_millis(400);
 /// Each such part of the round trip between nodes allows as many turns again.

@@ -129,6 +129,28 @@ async fn a_merged_put_is_bounded() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_merged_put_leaves_chunks_of_a_few_kilobytes_for_the_store_to_compress() {
+    // The average shard gets 1.6 kB from each call.
+    let request = |number: u8| {
+        let entry = |position| PutEntry {
+            data: [&[number, position][..], &[b'x'; 1_000]].concat().into(),
+            partition_key: PartitionKey::new(format!("{number}.{position}")).unwrap(),
+            explicit_hash_key: None,
+        };
+        PutRecords { stream: named("orders"), entries: (0..RECORDS).map(entry).collect() }
+    };
+
+    for (merged_calls, is_compressed) in [(3, false), (8, true)] {
+        let (world, _) = world();
+        let put = async |number| world.gateway.put_records(&call(number), request(number)).await.is_ok();
+        assert!(join_all((1..=1 + merged_calls).map(put)).await.into_iter().all(|is_ok| is_ok));
+
+        assert_eq!(Vec::from_iter(calls_by_put(&world).iter().map(Vec::len)), [1, usize::from(merged_calls)]);
+        assert_eq!(world.storage.compressed.lock().len(), usize::from(is_compressed), "{merged_calls} calls");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_put_without_a_response_delays_the_next_only_briefly() {
     let (world, map) = world();
     *world.storage.silent.lock() = Some(map.shards()[0].group);

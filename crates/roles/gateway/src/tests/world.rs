@@ -206,6 +206,8 @@ pub struct FakeStorage {
     pub clock: Mutex<Option<Timestamp>>,
     /// The request id, shard and records of each put.
     pub puts: Mutex<Vec<(RequestId, ShardId, Vec<Bytes>)>>,
+    /// The puts that had a compressed chunk. A bundle's frame does not count.
+    pub compressed: Mutex<BTreeSet<RequestId>>,
     /// If set, collects the records of all shards.
     pub kept: Mutex<Option<Vec<RecordOut>>>,
     /// How many more puts with plaintext are rejected.
@@ -269,6 +271,9 @@ impl StorageNode for FakeStorage {
         if self.clock.lock().is_some_and(|now| request.issued > now.plus(Duration::from_secs(10))) {
             reply.results.iter_mut().for_each(|results| results.fill(RecordResult::TooOld));
             return Box::pin(ready(Ok(reply)));
+        }
+        if request.items.iter().any(|item| item.records.has_compressed()) {
+            self.compressed.lock().insert(request.request_id);
         }
         for (item, results) in request.items.iter().zip(&mut reply.results) {
             // Copy the data as a log would, so that the call's memory is released when it returns.
