@@ -67,14 +67,13 @@ class Project:
         for source in sources:
             shutil.copytree(source, folder, dirs_exist_ok=True, ignore=shutil.ignore_patterns(*LEFT_BY_BUILDS))
         for command in self.builds:
-            done = self.finish(command, os.environ, BUILD_SECONDS_MAX)
+            done = self.finish(command, _without_aws_variables(), BUILD_SECONDS_MAX)
             assert done.returncode == 0, f"`{command}` ended with {done.returncode}:\n{done.stdout}{done.stderr}"
         stamp.write_text(digest)
 
     def run(self, command, variables):
         """What the command printed, by lines. It must end well."""
-        own = {name: value for name, value in os.environ.items() if not name.startswith("AWS_")}
-        done = self.finish(command, own | variables, RUN_SECONDS_MAX)
+        done = self.finish(command, _without_aws_variables() | variables, RUN_SECONDS_MAX)
         assert done.returncode == 0, f"`{command}` ended with {done.returncode}:\n{done.stdout[-2000:]}{done.stderr}"
         # Maven resets the terminal's colours when it ends, whether it is one or not.
         return done.stdout.replace("\x1b[0m", "").splitlines()
@@ -89,6 +88,11 @@ class Project:
         return subprocess.run(
             command.split(), cwd=folder, env={**variables, **own}, capture_output=True, text=True, timeout=seconds_max
         )
+
+
+def _without_aws_variables():
+    """A build and a run need the same ones. Cargo otherwise compiles aws-lc and the SDK again, within the run's time."""
+    return {name: value for name, value in os.environ.items() if not name.startswith("AWS_")}
 
 
 def _digest(folders):
