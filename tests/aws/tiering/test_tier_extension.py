@@ -206,6 +206,54 @@ def an_extension_skips_no_bad_object_at_either_end(node, tier, bad):
     assert _after_giving_up(node.api) == (last | new if bad == "first" else new)
 
 
+def _move_away(paths):
+    """Returns a function that puts the objects back."""
+    contents = {path: path.read_bytes() for path in paths}
+    for path in paths:
+        path.unlink()
+    return lambda: [path.write_bytes(content) for path, content in contents.items()]
+
+
+def verify_finds_restored_objects_whose_generation_a_takeover_had_to_guess(node, tier):
+    records = put_object(node.api, "orders")
+    restore = _save(node)
+    records |= put_object(node.api, "orders") | put_object(node.api, "orders")
+    node.stop()
+    records |= put_object(restore(), "orders") | put_object(node.api, "orders")
+    node.stop()
+    assert [path.parent.name for path in tiered.objects(tier)] == ["0", "0", "0", "1", "1"]
+    put_back = _move_away(tiered.objects(tier)[1:4])
+    records |= put_object(restore(), "orders")
+    run = Commands(node.api)
+    assert "1 range cannot be read" in run.error("tier", "verify", "orders")
+    wait_until(lambda: b"is missing" in run.run("health").stdout, "the fault")
+
+    put_back()
+    assert run.output("tier", "verify", "orders").count(b"repaired") == 2
+    run.output("health", "--wait", "--timeout", 20)
+    assert read(node.api, "orders") == records
+    assert b"repaired" not in run.output("tier", "verify", "orders")
+
+
+def verify_replaces_no_object_by_that_of_a_lost_history(node, tier):
+    put_object(node.api, "orders")
+    restore = _save(node)
+    put_object(node.api, "orders")
+    node.stop()
+    end_outage = _hide_marker(tier)
+    put(restore(), "orders")
+    end_outage()
+    wait_for_release(node.api, "orders")
+    later = put_object(node.api, "orders")
+    _, lost_history, missing, _ = tiered.objects(tier)
+    assert lost_history.name == missing.name
+    missing.unlink()
+
+    assert "1 range cannot be read" in Commands(node.api).error("tier", "verify", "orders")
+    assert not missing.exists()
+    assert _after_giving_up(node.api) == later
+
+
 def a_restore_prefers_the_objects_of_the_original_to_those_of_an_earlier_drill(node, start_node, tier, tmp_path):
     restore = _save(node)
     records = put_object(node.api, "orders")

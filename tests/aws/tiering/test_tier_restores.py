@@ -87,7 +87,7 @@ def every_missing_range_is_reported(start_node: Any, tmp_path: Path, choice: lis
 
     api = site.start()
     error = Commands(api).error("backup", "restore", site.backups, *choice)
-    assert all(gap["until"] in error for gap in gaps)
+    assert all(gap["until"] in error for gap in gaps) and "starts at its oldest intact object" in error
     assert _missing(api, "restore", site.backups, "--allow-gaps", *choice) == gaps
     if choice:
         assert read(api, "orders") == parts[1] | parts[2] | parts[5]

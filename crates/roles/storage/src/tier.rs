@@ -15,6 +15,7 @@ mod deletion;
 pub(crate) mod extension;
 mod lookup;
 mod marker;
+mod misnamed;
 mod objects;
 mod plan;
 mod presence;

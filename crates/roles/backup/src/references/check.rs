@@ -55,6 +55,11 @@ impl Surviving {
         } else {
             "this cluster's tier lacks the records below, or their objects are damaged: check its location, restore the objects"
         };
+        let final_loss = if self.shards.is_empty() {
+            ""
+        } else {
+            ". A shard then starts at its oldest intact object, even if you restore earlier ones afterwards"
+        };
         let lines = self.missing.iter().map(|MissingRange { stream, shard_id, from, until }| {
             format!("\n  {shard_id} of {stream} between {from} and {until}")
         });
@@ -68,7 +73,7 @@ impl Surviving {
         });
         failed(format!(
             "backup {} refers to the tier of cluster {}, but {cause}, choose another backup with --id, or \
-             pass --allow-gaps to restore all other records{}{}",
+             pass --allow-gaps to restore all other records{final_loss}{}{}",
             manifest.id,
             ClusterId(manifest.cluster),
             deadline.unwrap_or_default(),

@@ -3,6 +3,7 @@
 //! A release uses the same [`check`].
 
 use super::lookup::{GAP_REASON, Lookup, unreachable_error};
+use super::misnamed::copy_from_other_generation;
 use super::objects::{Fault, PageChunks, READ_BACK_BYTES};
 use super::repair::repair;
 use super::unused;
@@ -124,6 +125,15 @@ pub(super) async fn check(
 
     let is_released =
         lookup.row.released.is_some_and(|last| lookup.target.is_reached_by(last) && counters.start <= last.counter);
+    if is_released && !matches!(kind, Check::Release { .. }) {
+        match copy_from_other_generation(tier, lookup).await {
+            Ok(Some(bytes)) => return Ok(TierReply { backlog_bytes: bytes, next: Some(lookup.target.from), ..reply }),
+            Ok(None) => {}
+            Err(Fault::Unreachable(cause) | Fault::Unreadable { reason: cause, .. }) => {
+                tracing::warn!(cause, "cannot look for a missing object of the tier in other generations");
+            }
+        }
+    }
     if is_released {
         counters.end = counters.end.min(counter_after(lookup.row.released));
         reply.unreadable = Some(unreadable_range(tier, lookup, counters, reason));
