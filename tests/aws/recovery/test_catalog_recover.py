@@ -14,12 +14,14 @@ import servers
 import tiered
 import upgrading
 from botocore.exceptions import BotoCoreError, ClientError
+from bulk import Bulk
 from channels.archive import shift_signatures
 from clocks import confirm_clock, shifted_clock
-from cluster import Cluster, page, wait_until
+from cluster import Cluster, free_address, page, wait_until
 from data_commands import Commands
 from majorities import recover_command, voters
 from node import binary, clean_environment
+from places import Place
 from restorable import assert_restorable, back_up
 from tiered import payloads, put, read
 
@@ -129,9 +131,13 @@ def a_corrupt_group_of_the_only_survivor_waits_for_a_new_node_while_the_others_s
     command = [*recover_command({2, 3}), "--discard-corrupt"]
     advice = f"group {group} stays stopped"
     wait_until(lambda: advice in str(_plan(survivor, *command)["waiting"]), "the corrupt group in the plan")
+    assert "in these streams: discarded" in str(_plan(survivor, *command)["waiting"])
+    assert b"`anabranch group recover --lost-nodes 2,3 --discard-corrupt`" in commands.run("health").stdout
     assert advice in commands.error(*command, "--yes").splitlines()[-1]
     wait_until(lambda: commands.run("tail", STREAM, "--exit-at-end").returncode == 0, "the other group")
     assert read(survivor.api, STREAM) == kept
+    remedy = commands.run("health").stdout.decode().partition("to regain the majority")[2].splitlines()[0]
+    assert "`anabranch group recover --discard-corrupt`" in remedy and "node 2" not in remedy
 
     # The new node has a lost one's address, as in a StatefulSet.
     shutil.rmtree(replaced.data)
@@ -144,6 +150,44 @@ def a_corrupt_group_of_the_only_survivor_waits_for_a_new_node_while_the_others_s
     assert min(later.values()) > max(discarded.values())
     assert read(survivor.api, "discarded") == later
     assert read(survivor.api, STREAM) == kept
+
+
+def a_recovered_group_that_cannot_be_copied_is_named_and_keeps_no_node_unready(request, tmp_path):
+    cluster = Cluster(tmp_path / "cluster")
+    request.addfinalizer(cluster.end)
+    members = servers.of_one_list(cluster, {number: (free_address(), free_address(), []) for number in (1, 2, 3)})
+    # A log that still has the records would fill the new replicas.
+    small_log = {"ANABRANCH_SERVER_LOG_QUOTA_BYTES": str(16 << 20), "ANABRANCH_SERVER_MEMORY_MEMTABLE_BYTES": str(8 << 20)}
+    for member in members.values():
+        member.place = Place(member.data.name, member.data, environment=small_log)
+    servers.start(cluster, list(members.values()))
+    cluster.wait_settled()
+    survivor, *lost = cluster.nodes.values()
+    lost_ids = {member.id for member in lost}
+    commands = _commands(survivor)
+    commands.output("stream", "create", STREAM, "--shards=1")
+    group = wait_until(lambda: cluster.shard_groups(STREAM), "the stream in the status")[SHARD]
+    Bulk(STREAM).fill_to(cluster.apis(), 40)
+    cluster.wait_settled(lag_entries_max=0)
+    survivor.stop()
+    _lose(cluster, lost_ids)
+    corruption.flip(survivor.data, 0.1)
+    survivor.start()
+    _plan(survivor, *recover_command(lost_ids))
+    commands.output(*recover_command(lost_ids), "--yes")
+
+    for member in lost:
+        shutil.rmtree(member.data)
+        member.start()
+        cluster.nodes[member.id] = member
+    fault = f"group {group} has only one replica, on node {survivor.id}, with corrupt records: its copy"
+    wait_until(lambda: fault.encode() in commands.run("health").stdout, lambda: commands.run("health").stdout)
+    wait_until(lambda: all(json.loads(page(member.api, "/status"))["ready"] for member in lost), "the new nodes")
+    assert b"discards nothing" in commands.run("group", "recover", "--discard-corrupt").stderr
+
+    commands.output("stream", "split", STREAM, SHARD)
+    children = wait_until(lambda: cluster.shard_groups(STREAM).items() - {(SHARD, group)}, "the children")
+    assert group not in dict(children).values()
 
 
 def lost_nodes_remember_their_removal_until_their_directories_are_marked_as_restored(make_cluster, tmp_path):

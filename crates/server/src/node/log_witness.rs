@@ -6,8 +6,8 @@ use anabranch_types::DATA_LOSS_REMEDY;
 use anabranch_walog::GroupLog;
 use bytes::Bytes;
 
-pub(super) const REMEDY: &str = "To recover, run `anabranch backup salvage` or restore a backup if this is a \
-    single-node cluster; otherwise keep the directory, and join as a new node with an empty one only if \
+pub(super) const REMEDY: &str = "To recover, run `anabranch backup salvage` or restore a backup if the \
+    cluster has no other node left; otherwise keep the directory, and join as a new node with an empty one only if \
     `anabranch health` on another node reports no lost majority";
 
 /// Adds the way out to the error of a corrupt store, unless a quarantine has named it.

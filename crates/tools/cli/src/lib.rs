@@ -62,7 +62,7 @@ pub enum Command {
 
 #[derive(Debug, Subcommand)]
 pub enum DataCommand {
-    /// Create, list, describe, reshard, trim or delete streams, or set their limits and retention.
+    /// Create, list, describe, trim or delete streams, or change their shards, limits and retention.
     Stream(stream::StreamArgs),
     /// Write the lines of files or standard input as records, or each file as one record.
     #[command(alias = "produce")]

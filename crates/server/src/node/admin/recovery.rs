@@ -18,6 +18,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The first attempt deposes a leader that still appends entries.
 const TAKEOVER_ATTEMPTS: u32 = 3;
+/// The streams that a warning names.
+const NAMED_STREAMS_MAX: usize = 20;
 
 impl From<RecoveryRejected> for OperationError {
     fn from(rejection: RecoveryRejected) -> Self {
@@ -194,7 +196,7 @@ fn describe_with_catalog(plan: &CatalogPlan, survivors: &BTreeMap<NodeId, Surviv
     let catalog = DeadGroup { survivors: vec![plan.command.survivor.0], ..DeadGroup::default() };
     status.plan.groups.insert(0, catalog);
     status.plan.finishes_upgrade = plan.feature_level < CATALOG_RECOVERY_LEVEL;
-    status.waiting = plan.unplaced.iter().map(|group| RecoveryRejected::NoFreeNode(*group).to_string()).collect();
+    status.waiting = plan.unplaced.iter().map(|group| describe_unplaced(&plan.map, *group)).collect();
 
     let recovery = &plan.command.recovery;
     status.catalog = Some(PlannedCatalog { generation: recovery.generation, is_restored: !recovery.marks.is_empty() });
@@ -211,6 +213,22 @@ fn describe_with_catalog(plan: &CatalogPlan, survivors: &BTreeMap<NodeId, Surviv
     };
     status.lost_folders = lost.map(describe).collect();
     status
+}
+
+/// The later plan for this group comes too late for an operator who could still bring the lost nodes back.
+fn describe_unplaced(map: &ShardMap, group: GroupId) -> String {
+    let mut streams = map.streams().filter(|stream| stream.shards().iter().any(|shard| shard.group == group));
+    let names: Vec<_> = streams.by_ref().take(NAMED_STREAMS_MAX).map(|own| own.stream.name.as_str()).collect();
+    let others = if streams.next().is_some() { " and others" } else { "" };
+
+    let loss = if map.coordination_group() == Some(group) {
+        "ALL tables, consumer groups and progress of channels are then lost".to_owned()
+    } else if names.is_empty() {
+        "It has no shards".to_owned()
+    } else {
+        format!("ALL records on its disks are then lost, in these streams: {}{others}", names.join(", "))
+    };
+    format!("{}. {loss}", RecoveryRejected::NoFreeNode(group))
 }
 
 fn dead_group(map: &ShardMap, group: &Group, command: &BeginRecovery) -> Option<DeadGroup> {

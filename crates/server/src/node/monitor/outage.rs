@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 /// The streams that get a line of their own in the health report.
 const STREAMS_LISTED_MAX: usize = 20;
+const RECOVERY_PAGE: &str = "docs/operations/disaster-recovery.md";
 
 /// The consequences of the lost majorities in a survey. Empty if there are none.
 #[derive(Default)]
@@ -65,24 +66,72 @@ impl Survey {
         if ids.contains(&GroupId::METADATA) {
             problems.push("streams and nodes cannot be changed: the catalog has no majority".to_owned());
         }
-        let absent = groups.iter().flat_map(|group| group.members().filter(|member| self.is_absent(group, member)));
-        problems.push(self.remedy(&absent.map(|member| member.node).collect()));
+        problems.push(self.remedy(&groups));
         Outage { streams: streams.into_iter().map(|(name, ..)| name).collect(), problems }
     }
 
-    fn remedy(&self, absent: &BTreeSet<NodeId>) -> String {
-        let cause = |node| if self.reports.contains_key(node) { " (it runs, but a replica is corrupt)" } else { "" };
-        let nodes = absent.iter().map(|node| format!("node {node}{}", cause(node))).collect::<Vec<_>>().join(", ");
-        let silent: Vec<_> =
-            absent.iter().filter(|node| !self.reports.contains_key(node)).map(NodeId::to_string).collect();
+    fn remedy(&self, groups: &[&Group]) -> String {
+        let absent = groups.iter().flat_map(|group| group.members().filter(|member| self.is_absent(group, member)));
+        // A node that a recovery has given up cannot return.
+        let absent: BTreeSet<NodeId> =
+            absent.map(|member| member.node).filter(|node| !self.map.is_fenced(*node)).collect();
+        let runs = |node: &NodeId| self.reports.contains_key(node);
+
+        let silent: Vec<_> = absent.iter().filter(|node| !runs(node)).map(NodeId::to_string).collect();
         let command = match silent.join(",") {
             none if none.is_empty() => "anabranch group recover".to_owned(),
             lost => format!("anabranch group recover --lost-nodes {lost}"),
         };
+        let recovery = if groups.iter().any(|group| self.has_only_corrupt_survivors(group)) {
+            format!(
+                "keep every other data directory, save the corrupt replicas' records with `anabranch backup salvage`, \
+                 and use `{command} --discard-corrupt`"
+            )
+        } else {
+            format!("keep every other data directory and use `{command}`")
+        };
+        if absent.is_empty() {
+            return format!("to regain the majority, {recovery}: see {RECOVERY_PAGE}");
+        }
+
+        let cause = |node| if runs(node) { " (it runs, but a replica is corrupt)" } else { "" };
+        let nodes = absent.iter().map(|node| format!("node {node}{}", cause(node))).collect::<Vec<_>>().join(", ");
         format!(
-            "to regain the majority, bring back with their data: {nodes}. If that data is lost, keep every other data \
-             directory and use `{command}`: see docs/operations/disaster-recovery.md"
+            "to regain the majority, bring back with their data: {nodes}. If that data is lost, {recovery}: see \
+             {RECOVERY_PAGE}"
         )
+    }
+
+    /// Whether `group recover` rejects the group without `--discard-corrupt`.
+    fn has_only_corrupt_survivors(&self, group: &Group) -> bool {
+        let survives = |member: &Replica| self.reports.contains_key(&member.node) && !self.is_lost(member.node);
+        group.members().all(|member| self.is_absent(group, member)) && group.members().any(survives)
+    }
+
+    /// The group's only member, if it runs with corrupt records. It cannot send a snapshot until they expire.
+    pub(super) fn corrupt_single_copy<'a>(&self, group: &'a Group) -> Option<&'a Replica> {
+        let [only] = Vec::from_iter(group.members())[..] else { return None };
+        (self.report(only.node, group.id)?.condition == ReplicaCondition::Corrupt).then_some(only)
+    }
+
+    /// One sentence for each group with a [corrupt single copy](Survey::corrupt_single_copy).
+    /// [`Survey::recoveries`] has the groups that also reject writes.
+    pub(super) fn corrupt_single_copies(&self) -> impl Iterator<Item = String> {
+        self.map.data_groups().filter(|group| !self.map.is_recovering(group.id)).filter_map(|group| {
+            let only = self.corrupt_single_copy(group)?;
+            let remedy = if self.map.active_nodes(NodeRole::Storage).count() > 1 {
+                format!(
+                    "its copy to another node can fail until they expire. Move its open shards with `anabranch stream \
+                     split`, as {RECOVERY_PAGE} describes"
+                )
+            } else {
+                "see docs/operations/disks.md".to_owned()
+            };
+            Some(format!(
+                "group {} has only one replica, on node {}, with corrupt records: {remedy}",
+                group.id, only.node
+            ))
+        })
     }
 
     /// One sentence for each group that accepts no writes because it is being recovered.
@@ -99,9 +148,10 @@ impl Survey {
                     fallback.node
                 )
             } else if has_corrupt {
-                "has a corrupt survivor: if this lasts, move its shards with `anabranch stream split`, as \
-                 docs/operations/disaster-recovery.md describes"
-                    .to_owned()
+                format!(
+                    "has a corrupt survivor: if this lasts, move its shards with `anabranch stream split`, as \
+                     {RECOVERY_PAGE} describes"
+                )
             } else if self.map.is_halted(group.id) {
                 format!("waits for the log on {nodes}")
             } else {

@@ -50,7 +50,9 @@ impl Readiness {
         let members = group.members().filter(|member| !survey.is_lost(member.node)).count();
         let wanted = members_wanted(map, &PlacementOptions::default(), group);
         let can_join = map.active_nodes(NodeRole::of_group(group.id)).any(|node| node.id == self.this);
-        if members < wanted && can_join && !is_member {
+        // Waiting for a copy that may fail for days would only keep clients away.
+        let can_be_copied = survey.corrupt_single_copy(group).is_none();
+        if members < wanted && can_join && !is_member && can_be_copied {
             return Some(format!("{name} has {members} of {wanted} replicas"));
         }
         let has_caught_up = if group.id == GroupId::METADATA {

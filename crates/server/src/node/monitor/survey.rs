@@ -174,7 +174,7 @@ impl Survey {
                 leaderless,
                 short,
                 crowded.collect(),
-                self.recoveries().chain(restore).collect(),
+                self.corrupt_single_copies().chain(self.recoveries()).chain(restore).collect(),
                 outage.problems,
             ]
             .concat(),

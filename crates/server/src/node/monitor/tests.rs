@@ -219,6 +219,20 @@ fn repairs_name_the_fault_and_the_current_step() {
 }
 
 #[test]
+fn health_names_corrupt_records_that_no_other_replica_has() {
+    let lines = |voters| {
+        let mut survey = survey(&catalog(voters), [Some(9); 3]);
+        survey.reports.get_mut(&NodeId(1)).expect("it responded")[0].condition = ReplicaCondition::Corrupt;
+        Vec::from_iter(survey.health().problems.into_iter().filter(|problem| problem.contains("corrupt records")))
+    };
+    let only = "group 1 has only one replica, on node 1, with corrupt records: its copy to another node can fail until \
+                they expire. Move its open shards with `anabranch stream split`, as \
+                docs/operations/disaster-recovery.md describes";
+    assert_eq!(lines(1), [only]);
+    assert_eq!(lines(3), Vec::<String>::new());
+}
+
+#[test]
 fn a_growing_group_is_a_repair_only_if_it_holds_shards() {
     let mut catalog = catalog(2);
     let promote = PromoteReplica { group: GroupId::METADATA, replica: ReplicaId(4) };

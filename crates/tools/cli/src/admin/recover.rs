@@ -31,7 +31,7 @@ pub struct RecoverArgs {
     /// IDs of the nodes whose data is gone. They can never rejoin with it. Nodes in the state `lost` need not be named.
     #[arg(long, value_name = "NODE,...", value_delimiter = ',', value_parser = value_parser!(u64).range(1..))]
     lost_nodes: Vec<u64>,
-    /// Delete a corrupt survivor that cannot start or has not been copied, even if its group must then continue empty.
+    /// Delete a corrupt survivor that cannot start or blocks its group's writes, even if the group must continue empty.
     #[arg(long)]
     discard_corrupt: bool,
     /// Mark the data directory of a stopped node as restored from a copy, and call no node. Mark every node, start them,
@@ -81,6 +81,8 @@ pub(super) async fn recover(args: &RecoverArgs) -> anyhow::Result<()> {
             "nothing was changed, because the lost nodes cost no group its majority: see `anabranch health`, and \
              remove a node with `anabranch node decommission NODE`"
         );
+    } else {
+        note("No group needs a new recovery, so this command changes and discards nothing. It follows the last one.");
     }
     let recovered = follow(&client, &query).await?;
     let mut lines = Vec::new();
