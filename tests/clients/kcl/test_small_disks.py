@@ -21,7 +21,7 @@ from node import binary
 from queue_client import Queue, pb, rpc
 from signed_consumer import signed_channel
 from splitting import groups_of, split
-from tiered import KEYS, metric
+from tiered import KEYS, metric, storage
 
 STREAM = "ledger"
 # The log and the reserve for flushes take over 400 MiB of it.
@@ -72,8 +72,10 @@ tier = {{ location = "s3://{seaweed.BUCKET}/tier", endpoint = "{tier.endpoint}",
     cluster.nodes[member.id] = member
 
 
-def _free_mib(small):
-    return min(shutil.disk_usage(disk.folder).free for disk in small) >> 20
+def _free_mib(api, small):
+    """What is left after a split has copied the records that are not released yet."""
+    stored = storage(api, STREAM).get("stored_bytes", DISK_MIB << 20)
+    return (min(shutil.disk_usage(disk.folder).free for disk in small) - stored) >> 20
 
 
 class _Writers:
@@ -153,7 +155,7 @@ def every_reader_gets_ten_disks_of_records_after_a_reshard_a_group_split_and_a_r
     writers.fill_to(cluster.apis(), 4 * DISK_MIB)
     queue.reshard(6)
     writers.fill_to(cluster.apis(), 7 * DISK_MIB)
-    wait_until(lambda: _free_mib(small) >= SPLIT_FREE_MIB, lambda: f"more than {_free_mib(small)} MiB free", 300)
+    wait_until(lambda: _free_mib(api, small) >= SPLIT_FREE_MIB, lambda: f"more than {_free_mib(api, small)} MiB", 300)
     split(api, groups_of(api, STREAM).most_common(1)[0][0])
     writers.fill_to(cluster.apis(), 10 * DISK_MIB)
     cluster.kill_all()
