@@ -1,6 +1,7 @@
 """Tiered streams, and a store in memory whose faults a test controls."""
 
 import contextlib
+import glob
 import os
 import re
 import threading
@@ -67,7 +68,8 @@ def put_object(api: str, stream: str, **more: Any) -> Records:
 
 def objects(tier: Path) -> list[Path]:
     """The objects in a directory, ordered by stream, shard and number."""
-    return sorted(tier.glob("*/*/*/*/" + "[0-9]" * 12))
+    # A node may delete a folder meanwhile, which fails `Path.glob`.
+    return sorted(tier / name for name in glob.glob("*/*/*/*/" + "[0-9]" * 12, root_dir=tier))
 
 
 def in_tier(tier: Path, records: Records) -> Records:

@@ -229,6 +229,11 @@ def verify_finds_restored_objects_whose_generation_a_takeover_had_to_guess(node,
     wait_until(lambda: b"is missing" in run.run("health").stdout, "the fault")
 
     put_back()
+    original = tiered.objects(tier)[1]
+    original.write_bytes(original.read_bytes()[:-1])
+    assert "1 range cannot be read" in run.error("tier", "verify", "orders")
+
+    put_back()
     assert run.output("tier", "verify", "orders").count(b"repaired") == 2
     run.output("health", "--wait", "--timeout", 20)
     assert read(node.api, "orders") == records

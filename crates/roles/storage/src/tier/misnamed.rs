@@ -8,27 +8,35 @@ use super::lookup::Lookup;
 use super::objects::{Fault, READ_BACK_BYTES, TierObjects};
 use anabranch_shard::{BuiltObject, ObjectBuilder, ObjectHeader, ObjectName, ObjectSearch};
 
-/// Copies the first of the missing objects around the record of `lookup`, if another generation has all of them. Returns
-/// its bytes before compression. The original stays, as an unused object.
-pub(super) async fn copy_from_other_generation(tier: &Tier, lookup: &Lookup) -> Result<Option<u64>, Fault> {
-    let Lookup { key, row, target, .. } = lookup;
-    let mut search = ObjectSearch::new(row, *target).expect("a check has met the record");
-    let found = tier.objects.search(*key, row, &mut search, |_| {}).await;
-    if !matches!(found, Err(Fault::Unreadable { .. })) {
+/// Copies the first of the objects that `search` has not found, if another generation has all of them. Returns its bytes
+/// before compression. The original stays, as an unused object.
+pub(super) async fn copy_from_other_generation(
+    tier: &Tier,
+    Lookup { key, row, .. }: &Lookup,
+    search: &ObjectSearch,
+) -> Result<Option<u64>, Fault> {
+    let is_recovered = row.runs().any(|(run, _)| run.generation > 0);
+    let is_own = row.run_of(search.lowest()).source.is_none();
+    if !is_recovered || !is_own || !tier.status.may_write() {
         return Ok(None);
     }
 
     let name = tier.objects.name(*key, row, search.lowest());
-    let is_own = row.run_of(name.number).source.is_none();
-    if !is_own || !tier.status.may_write() || tier.objects.get(&name.key(), 0..1).await?.is_some() {
+    let Some(original) = tier.objects.original_of(name, search).await? else { return Ok(None) };
+    if tier.objects.get(&name.key(), 0..1).await?.is_some() {
         return Ok(None);
     }
-    let Some(original) = tier.objects.original_of(name, &search).await? else { return Ok(None) };
 
     let _slot = tier.uploads.acquire().await.expect("the semaphore is never closed");
     let charge = tier.memory.charge(tier.object_bytes as usize + READ_BACK_BYTES);
     let _charge = charge.map_err(|spent| spent.to_string())?;
-    let object = tier.objects.renamed(&original, name).await?;
+    let object = match tier.objects.renamed(&original, name).await {
+        Err(Fault::Unreadable { reason, .. }) => {
+            tracing::warn!(reason, to = name.key(), "cannot copy a restored object of the tier to its shard");
+            return Ok(None);
+        }
+        built => built?,
+    };
     tier.objects.upload(&object).await.map_err(|error| error.to_string())?;
     tracing::warn!(from = original.name.key(), to = name.key(), "copied a restored object of the tier to its shard");
     Ok(Some(object.plain_bytes))

@@ -125,15 +125,6 @@ pub(super) async fn check(
 
     let is_released =
         lookup.row.released.is_some_and(|last| lookup.target.is_reached_by(last) && counters.start <= last.counter);
-    if is_released && !matches!(kind, Check::Release { .. }) {
-        match copy_from_other_generation(tier, lookup).await {
-            Ok(Some(bytes)) => return Ok(TierReply { backlog_bytes: bytes, next: Some(lookup.target.from), ..reply }),
-            Ok(None) => {}
-            Err(Fault::Unreachable(cause) | Fault::Unreadable { reason: cause, .. }) => {
-                tracing::warn!(cause, "cannot look for a missing object of the tier in other generations");
-            }
-        }
-    }
     if is_released {
         counters.end = counters.end.min(counter_after(lookup.row.released));
         reply.unreadable = Some(unreadable_range(tier, lookup, counters, reason));
@@ -181,7 +172,15 @@ async fn read_pages(tier: &Tier, lookup: &mut Lookup, kind: Check, reply: &mut T
             None if matches!(kind, Check::Release { .. }) => search.start_at_newest(),
             None => {}
         }
-        let header = tier.objects.search(lookup.key, &lookup.row, &mut search, |_| {}).await?;
+        let found = tier.objects.search(lookup.key, &lookup.row, &mut search, |_| {}).await;
+        if matches!((&found, kind), (Err(Fault::Unreadable { .. }), Check::Verify | Check::GiveUp))
+            && let Some(bytes) = copy_from_other_generation(tier, lookup, &search).await?
+        {
+            reply.backlog_bytes = bytes;
+            reply.next = Some(lookup.target.from);
+            return Ok(());
+        }
+        let header = found?;
 
         while let Some(page) = header.page_of(lookup.target) {
             for (page, chunks) in read_run(tier, &header, page).await? {
