@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 
 /// Names the binary for the tests. Without it, a test runs `cargo xtask build --last-release`.
 pub const VARIABLE: &str = "ANABRANCH_TEST_RELEASE_BIN";
-/// Version 0.5.0.
-const COMMIT: &str = "5cb8cdbdfe9ce2b5221306d2e47b903f96a495d7";
+/// Version 0.6.0.
+const COMMIT: &str = "97346dc35ce9149ba5bcf3462e105b25052819e9";
 
 /// Returns the path of the cached binary, after building it if necessary.
 ///
