@@ -62,10 +62,7 @@ func (w Worker) RunBatches(ctx context.Context, handler func(context.Context, []
 }
 
 func (w Worker) run(ctx context.Context, batchMax int, handler func(context.Context, []Record) error) (err error) {
-	if w.MaxRecords = cmp.Or(w.MaxRecords, 500); w.MaxRecords < 1 || w.MaxRecords > 10_000 {
-		return fmt.Errorf("MaxRecords must be 1 to 10,000, not %d", w.MaxRecords)
-	}
-	if err := w.Client.resolve(); err != nil {
+	if err := w.resolve(); err != nil {
 		return err
 	}
 	lasting, cancel := context.WithCancel(context.WithoutCancel(ctx))
@@ -82,6 +79,14 @@ func (w Worker) run(ctx context.Context, batchMax int, handler func(context.Cont
 		err = cmp.Or(m.handlerErr, err, m.close(ctx))
 	}()
 	return m.stayJoined(ctx)
+}
+
+// resolve fills in the defaults, and checks the settings.
+func (w *Worker) resolve() error {
+	if w.MaxRecords = cmp.Or(w.MaxRecords, 500); w.MaxRecords < 1 || w.MaxRecords > 10_000 {
+		return fmt.Errorf("MaxRecords must be 1 to 10,000, not %d", w.MaxRecords)
+	}
+	return w.Client.resolve()
 }
 
 func (w Worker) request() *pb.ConsumeRequest {
