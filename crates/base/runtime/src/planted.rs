@@ -80,10 +80,12 @@ pub enum Bug {
     FollowerSkipsTier,
     /// A leader releases records without a look at their objects.
     ReleasesUnchecked,
+    /// A checkpoint renews only after its commit, and succeeds although its worker's expiry is proposed.
+    ExpiresConfirmedLease,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 36] = [
+    pub const ALL: [Bug; 37] = [
         Bug::AcknowledgesBeforeDurable,
         Bug::PurgesBeforeFlush,
         Bug::ForgetsRequests,
@@ -120,6 +122,7 @@ impl Bug {
         Bug::ScansReleasedBucket,
         Bug::FollowerSkipsTier,
         Bug::ReleasesUnchecked,
+        Bug::ExpiresConfirmedLease,
     ];
 }
 

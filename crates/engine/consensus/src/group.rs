@@ -7,6 +7,7 @@ mod barrier;
 pub(crate) mod config;
 pub(crate) mod confirmations;
 pub(crate) mod fork;
+pub(crate) mod headway;
 mod members;
 mod pacer;
 mod read_heartbeats;

@@ -32,6 +32,7 @@ pub use error::{BarrierError, LogFull, MachineError, MembersError, ProposeError,
 pub use group::config::GroupOptions;
 pub use group::confirmations::Confirmation;
 pub use group::fork::Fork;
+pub use group::headway::Headway;
 pub use group::status::{GroupStatus, Progress, Role};
 pub use group::{Group, Proposed, check_log};
 pub use log::forced::{discard_overruled, first_term_of, force_membership};

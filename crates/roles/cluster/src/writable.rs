@@ -25,8 +25,13 @@ impl Hold {
 /// A flag with a reason, set by the disk monitor and read by every put. Clones share it.
 #[derive(Clone, Default)]
 pub struct Writable {
-    reason: Arc<ArcSwapOption<String>>,
+    rejection: Arc<ArcSwapOption<Rejection>>,
     hold: Hold,
+}
+
+struct Rejection {
+    reason: String,
+    spares_coordination: bool,
 }
 
 impl Writable {
@@ -40,23 +45,45 @@ impl Writable {
         Writable { hold, ..Writable::default() }
     }
 
-    /// Rejects writes from now on. Returns true if they were accepted before.
+    /// Rejects all writes from now on. Returns true if they were accepted before.
     pub fn reject(&self, reason: String) -> bool {
-        self.reason.swap(Some(Arc::new(reason))).is_none()
+        self.set(Rejection { reason, spares_coordination: false })
+    }
+
+    /// Like [`Writable::reject`], but [`Writable::check_coordination`] passes.
+    pub fn reject_except_coordination(&self, reason: String) -> bool {
+        self.set(Rejection { reason, spares_coordination: true })
+    }
+
+    fn set(&self, rejection: Rejection) -> bool {
+        self.rejection.swap(Some(Arc::new(rejection))).is_none()
     }
 
     /// Accepts writes again. Returns true if they were rejected before.
     pub fn allow(&self) -> bool {
-        self.reason.swap(None).is_some()
+        self.rejection.swap(None).is_some()
     }
 
     /// # Errors
     /// [`NodeError::Unavailable`] with the reason while writes are rejected.
     pub fn check(&self) -> Result<(), NodeError> {
-        match &*self.reason.load() {
+        self.check_rejection(self.rejection.load().as_deref())
+    }
+
+    /// Like [`Writable::check`], for consumer groups and tables. Consumers need them to process the records that fill
+    /// the disk, and quotas bound their size.
+    ///
+    /// # Errors
+    /// Those of [`Writable::check`].
+    pub fn check_coordination(&self) -> Result<(), NodeError> {
+        self.check_rejection(self.rejection.load().as_deref().filter(|rejection| !rejection.spares_coordination))
+    }
+
+    fn check_rejection(&self, rejection: Option<&Rejection>) -> Result<(), NodeError> {
+        match rejection {
             None if self.hold.is_held() => Err(NodeError::unavailable(Hold::REASON)),
             None => Ok(()),
-            Some(reason) => Err(NodeError::unavailable(reason)),
+            Some(rejection) => Err(NodeError::unavailable(&rejection.reason)),
         }
     }
 }

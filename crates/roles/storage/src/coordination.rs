@@ -5,6 +5,7 @@
 
 mod batcher;
 mod export;
+mod renewals;
 mod state;
 mod timers;
 mod turns;
@@ -17,11 +18,10 @@ use crate::hosted_group::HostedGroup;
 use anabranch_catalog::TABLE_WORK_LEVEL;
 use anabranch_cluster::{NodeError, ViewWatch};
 use anabranch_coordination::{Command, Executed, Query, Reply, Request, decode, encode};
-use anabranch_lease::{Coordinator, GroupKey, Leases, WorkerId};
 use anabranch_runtime::OnFailure;
 use batcher::Batcher;
 use bytes::Bytes;
-use parking_lot::Mutex;
+use renewals::{LeaseWrite, Renewals, renew};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use turns::Turns;
@@ -37,8 +37,7 @@ const LARGE_REQUESTS: &str = "";
 /// The volatile state of a replica of the coordination group.
 pub(crate) struct Coordination {
     batcher: Batcher,
-    /// The Raft term, and the deadlines that are valid in it.
-    coordinator: Mutex<(u64, Coordinator)>,
+    renewals: Renewals,
     snapshot: export::HeldSnapshot,
     work_slots: Arc<Semaphore>,
     writes: Turns,
@@ -53,7 +52,7 @@ pub(crate) fn start(host: &Arc<HostedGroup>, view: ViewWatch) {
     let (batcher, proposals) = Batcher::new(Arc::clone(host), view.clone());
     host.start_coordination(Coordination {
         batcher,
-        coordinator: Mutex::default(),
+        renewals: Renewals::default(),
         snapshot: Default::default(),
         work_slots: Arc::new(Semaphore::new(WORK_SLOTS)),
         writes: Turns::default(),
@@ -73,7 +72,7 @@ pub(crate) fn start(host: &Arc<HostedGroup>, view: ViewWatch) {
 /// Applies an encoded [`Request`] and returns the encoded result.
 pub(crate) async fn execute(host: &HostedGroup, request: Bytes) -> Result<Bytes, NodeError> {
     host.check_leader()?;
-    host.check_writable()?;
+    host.check_coordination_writable()?;
 
     let is_small = request.len() <= INLINE_BYTES;
     if !is_small && Request::is_table(&request) {
@@ -81,7 +80,7 @@ pub(crate) async fn execute(host: &HostedGroup, request: Bytes) -> Result<Bytes,
     }
 
     let target = |Request { command, .. }| match command {
-        Command::Lease(key, _) => (Some(key), String::new()),
+        Command::Lease(key, command) => (Some(LeaseWrite::new(key, &command)), String::new()),
         Command::Table(command) => (None, command.first_table().to_owned()),
         _ => (None, String::new()),
     };
@@ -96,14 +95,17 @@ pub(crate) async fn execute(host: &HostedGroup, request: Bytes) -> Result<Bytes,
         };
         table_work(host, check).await?
     };
-    let (key, table) = decoded.map_err(malformed)?;
+    let (lease_write, table) = decoded.map_err(malformed)?;
 
-    let executed = match host.coordination()?.batcher.submit(request.clone(), None).await? {
+    if let Some(write) = &lease_write {
+        write.arrive(host).await?;
+    }
+    let mut executed = match host.coordination()?.batcher.submit(request.clone(), None).await? {
         Some(executed) => executed,
         None => execute_in_turn(host, &table, request).await?,
     };
-    if let (Some(key), Some(Reply::Done(Some(worker)) | Reply::Revoked(worker))) = (key, &executed.reply) {
-        renew(host, &key, *worker).await?;
+    if let (Some(write), Some(reply)) = (&lease_write, &mut executed.reply) {
+        write.complete(host, reply).await?;
     }
     Ok(encode(&executed))
 }
@@ -133,12 +135,16 @@ async fn execute_in_turn(host: &HostedGroup, table: &str, request: Bytes) -> Res
 pub(crate) async fn query(host: &HostedGroup, encoded: Bytes) -> Result<Bytes, NodeError> {
     // A table query waits in its encoded form, which can be a hundred times smaller.
     let query = (!Query::is_table(&encoded)).then(|| decode::<Query>(&encoded)).transpose().map_err(malformed)?;
+    if let Some(Query::Renew(key, worker)) = &query {
+        renew(host, key, *worker).await?;
+    }
     host.read_barrier().await?;
     let Some(query) = query else { return query_table(host, encoded).await };
 
     let shared = host.shared();
     let evaluate = || shared.coordination.with(|state| state.query(&query));
     match &query {
+        // The barrier may have taken most of a lease time.
         Query::Renew(key, worker) => renew(host, key, *worker).await?,
         Query::Watch { known, wait, .. } => {
             let mut revisions = shared.coordination.lease_revisions();
@@ -198,27 +204,6 @@ async fn holding<P: Send + 'static, T: Send + 'static>(
 ) -> Result<(T, P), NodeError> {
     let done = anabranch_runtime::blocking(move || (work(), permit));
     done.await.map_err(unknown)
-}
-
-async fn renew(host: &HostedGroup, key: &GroupKey, worker: WorkerId) -> Result<(), NodeError> {
-    with_coordinator(host, |coordinator, leases| coordinator.renew(leases, key, worker, host.monotonic())).await
-}
-
-async fn with_coordinator<T>(
-    host: &HostedGroup,
-    work: impl FnOnce(&mut Coordinator, &Leases) -> T,
-) -> Result<T, NodeError> {
-    let coordinator = &host.coordination()?.coordinator;
-    let shared = host.shared();
-    let result = shared.coordination.with(|state| {
-        let term = host.group().term();
-        let mut guard = coordinator.lock();
-        if guard.0 < term {
-            *guard = (term, Coordinator::default());
-        }
-        work(&mut guard.1, state.leases())
-    });
-    Ok(result.await)
 }
 
 fn malformed(error: anabranch_coordination::DecodeError) -> NodeError {

@@ -138,12 +138,24 @@ impl LocalReplica {
     /// Rejects the commands of clients while there is no disk space, or while a recovered group has only one copy. Ticks
     /// and drops skip this check, because they free space (D3).
     pub(crate) fn check_writable(&self) -> Result<(), NodeError> {
+        self.check_recovered()?;
+        self.check_space()
+    }
+
+    /// Like `check_writable`, but lets consumers use the space that puts must leave free.
+    pub(crate) fn check_coordination_writable(&self) -> Result<(), NodeError> {
+        self.check_recovered()?;
+        self.writable.check_coordination()?;
+        self.group.check_space().map_err(NodeError::unavailable)
+    }
+
+    fn check_recovered(&self) -> Result<(), NodeError> {
         if self.view().is_some_and(|view| view.load().map.is_recovering(self.id())) {
             let reason =
                 format!("group {} is being recovered, and accepts writes once it has a second replica", self.id());
             return Err(NodeError::unavailable(reason));
         }
-        self.check_space()
+        Ok(())
     }
 
     pub(crate) fn check_space(&self) -> Result<(), NodeError> {

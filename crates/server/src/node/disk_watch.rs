@@ -4,6 +4,7 @@
 //! or for the requests that free space.
 
 use super::disk_space::FileSystem;
+use super::groups::{NodeFiles, Stores};
 use crate::config::NodeConfig;
 use crate::metrics;
 use anabranch_cluster::Writable;
@@ -13,30 +14,33 @@ use anabranch_storage::Tier;
 use anabranch_walog::{Space, Walog};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 /// At 1 GiB/s, 200 MiB are written between two polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Watches the file system of `data_dir` until the node stops. The log's free-space reserve is for the flushes that
+/// Watches the file system of `files` until the node stops. The log's free-space reserve is for the flushes that
 /// must precede a purge. Returns a flag that adds a delay of expiry to the reason for rejected puts.
 pub(super) fn start(
     config: &NodeConfig,
     env: &Env,
-    data_dir: &Path,
-    log: &Walog,
-    writable: &Writable,
+    files: &NodeFiles,
+    memtable_bytes: u64,
     tier: Option<Arc<Tier>>,
 ) -> Arc<AtomicBool> {
+    let data_dir = &files.stores.data_dir;
     env.disk_space.watch(&env.fs, data_dir);
     let is_expiry_delayed = Arc::default();
     let watch = DiskWatch {
         env: env.clone(),
         is_dev: config.is_dev,
-        data_dir: data_dir.to_owned(),
-        log: log.clone(),
-        writable: writable.clone(),
+        data_dir: data_dir.clone(),
+        log: files.log.clone(),
+        writable: files.writable.clone(),
+        memtable_bytes,
+        unflushed_bytes: Arc::clone(&files.stores.unflushed_bytes),
+        is_coordination_stopped: false,
         tier,
         is_expiry_delayed: Arc::clone(&is_expiry_delayed),
     };
@@ -65,44 +69,75 @@ struct DiskWatch {
     data_dir: PathBuf,
     log: Walog,
     writable: Writable,
+    memtable_bytes: u64,
+    unflushed_bytes: Arc<AtomicU64>,
+    is_coordination_stopped: bool,
     tier: Option<Arc<Tier>>,
     is_expiry_delayed: Arc<AtomicBool>,
 }
 
 impl DiskWatch {
-    async fn run(self) {
+    async fn run(mut self) {
         loop {
             self.poll();
             self.env.tick(POLL_INTERVAL).await;
         }
     }
 
-    fn poll(&self) {
+    fn poll(&mut self) {
         metrics::log_counters(self.log.stats().counters);
-        let shortage = self.shortage();
+        let disk = FileSystem::of(&self.data_dir, self.is_dev);
+        let shortage = match &disk {
+            Ok(disk) => self.shortage(disk),
+            Err(error) => Some(format!("cannot read the free space of the data directory: {error}")),
+        };
         metrics::disk_puts_rejected().set(u8::from(shortage.is_some()));
-        if let Some(mut reason) = shortage {
-            if self.is_expiry_delayed.load(Ordering::Relaxed) {
-                reason += "; expiry is delayed after a shutdown or a clock step: see docs/operations/clocks.md";
+
+        let Some(shortage) = shortage else {
+            self.is_coordination_stopped = false;
+            if self.writable.allow() {
+                tracing::info!("disk space is available; accepting puts again");
             }
-            // Clients see this reason, so it names no location.
-            if self.tier.as_ref().is_some_and(|tier| tier.fault().is_some()) {
-                reason += "; the tier fails, so records cannot leave the disk: see `anabranch health`";
-            }
-            if self.writable.reject(reason.clone()) {
-                tracing::error!(reason, "rejecting puts until disk space is freed");
-            }
-        } else if self.writable.allow() {
-            tracing::info!("disk space is available; accepting puts again");
+            return;
+        };
+
+        let reason = self.with_causes(shortage);
+        let spares_coordination = disk.is_ok_and(|disk| disk.available >= self.required_for_coordination());
+        let is_new = if spares_coordination {
+            self.writable.reject_except_coordination(reason.clone())
+        } else {
+            self.writable.reject(reason.clone())
+        };
+        if is_new {
+            tracing::error!(reason, "rejecting puts until disk space is freed");
+        }
+        // Logged once in a shortage, because each flush can end this state for a moment.
+        if !spares_coordination && !std::mem::replace(&mut self.is_coordination_stopped, true) {
+            tracing::warn!("also rejecting checkpoints and table writes: flushes need the remaining disk space");
         }
     }
 
+    /// The flush reserve is sized for full memtables. Without puts they stay nearly empty, so consumers may use the
+    /// difference. On a small disk, puts stop only at that reserve, and there is no other space.
+    fn required_for_coordination(&self) -> u64 {
+        let unflushed_bytes = self.unflushed_bytes.load(Ordering::Relaxed).min(self.memtable_bytes);
+        let unused = Stores::flush_reserve_bytes(self.memtable_bytes) - Stores::flush_reserve_bytes(unflushed_bytes);
+        self.log.keep_free_bytes().saturating_sub(unused)
+    }
+
+    fn with_causes(&self, mut reason: String) -> String {
+        if self.is_expiry_delayed.load(Ordering::Relaxed) {
+            reason += "; expiry is delayed after a shutdown or a clock step: see docs/operations/clocks.md";
+        }
+        // Clients see this reason, so it names no location.
+        if self.tier.as_ref().is_some_and(|tier| tier.fault().is_some()) {
+            reason += "; the tier fails, so records cannot leave the disk: see `anabranch health`";
+        }
+        reason
+    }
+
     /// Returns the reason to reject puts, or `None` if there is enough space.
-    fn shortage(&self) -> Option<String> {
-        let disk = match FileSystem::of(&self.data_dir, self.is_dev) {
-            Ok(disk) => disk,
-            Err(error) => return Some(format!("cannot read the free space of the data directory: {error}")),
-        };
+    fn shortage(&self, disk: &FileSystem) -> Option<String> {
         metrics::disk_available_bytes().set(disk.available as f64);
         metrics::disk_size_bytes().set(disk.size as f64);
         let flush_reserve = self.log.keep_free_bytes();

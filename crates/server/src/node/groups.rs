@@ -18,6 +18,7 @@ use futures::future::BoxFuture;
 use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -37,6 +38,8 @@ pub(super) struct Stores {
     shared: Arc<SharedResources>,
     group_options: GroupOptions,
     snapshot_bytes_per_second: Option<NonZeroU64>,
+    /// The storage role keeps this at the unflushed bytes of all its groups.
+    pub unflushed_bytes: Arc<AtomicU64>,
 }
 
 impl Stores {
@@ -65,6 +68,7 @@ impl Stores {
                 ..GroupOptions::with_election_timeout(config.election_timeout)
             },
             snapshot_bytes_per_second: NonZeroU64::new(config.snapshot_bytes_per_second),
+            unflushed_bytes: Arc::default(),
         })
     }
 

@@ -59,8 +59,7 @@ impl Startup<'_> {
         membership_watch::recall_removal(directory, &net);
         let metadata = self.start_metadata(catalog, &files, &net).await?;
         let tier = tier::open(config, identity.cluster, &self.node.memory.requests, &work)?;
-        let is_expiry_delayed =
-            disk_watch::start(config, &work, directory.path(), &files.log, &files.writable, tier.clone());
+        let is_expiry_delayed = disk_watch::start(config, &work, &files, self.node.memory.memtable_bytes, tier.clone());
 
         self.bootstrap_if_founder(&metadata).await?;
         join::advertise_addresses(config, &identity, bound, &metadata.view(), &net.options, &work)?;
@@ -188,6 +187,7 @@ impl Startup<'_> {
         let mut options = StorageOptions {
             limits,
             flush_after_bytes: stores.flush_after_bytes(),
+            unflushed_bytes: Arc::clone(&stores.unflushed_bytes),
             memory: self.node.memory.requests.clone(),
             view: Some(view),
             tier,

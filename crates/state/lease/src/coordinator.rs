@@ -6,34 +6,87 @@ use crate::group::{Epoch, Group, GroupKey, WorkerId};
 use crate::leases::Leases;
 use crate::lineage::ShardInfo;
 use anabranch_types::{MapVersion, Monotonic, ShardId, StreamUid};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// A shorter gap in service is no outage, whatever the lease time.
+const OUTAGE_MIN: Duration = Duration::from_millis(500);
+/// Nor is one below the lease time divided by this. Workers renew three times in a lease time, so they outlast it.
+const OUTAGE_DIVISOR: u32 = 4;
+/// How often outages restart one deadline. Without a limit, a flapping cluster would keep a dead worker permanently.
+const RESTARTS_MAX: u8 = 3;
 
 /// Valid for one Raft term. A new leader starts empty, which gives every worker and handover a full lease time.
 ///
-/// All times are monotonic. They decide only when a lease moves; epochs alone provide safety.
+/// All times are monotonic. They decide only when a lease moves; epochs alone fence its earlier owners.
 #[derive(Debug, Default)]
 pub struct Coordinator {
     groups: BTreeMap<u64, Deadlines>,
+    /// Deadlines pass by this time, so none passes during an outage.
+    served_at: Monotonic,
+    /// The workers that the unfinished plan removes.
+    expiring: BTreeSet<WorkerId>,
 }
 
 #[derive(Debug, Default)]
 struct Deadlines {
-    workers: BTreeMap<WorkerId, Monotonic>,
-    handovers: BTreeMap<(ShardId, Epoch), Monotonic>,
+    workers: BTreeMap<WorkerId, Deadline>,
+    handovers: BTreeMap<(ShardId, Epoch), Deadline>,
     /// The group revision and stream version that were last found to need no plan.
     settled: Option<(u64, MapVersion)>,
 }
 
+#[derive(Debug, Clone, Copy)]
+struct Deadline {
+    at: Monotonic,
+    restarts: u8,
+}
+
+/// The worker's removal may be in the log already, so no renewal can hold. Renew again after
+/// [`Coordinator::finish_plan`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Expiring;
+
 impl Coordinator {
     /// Extends all leases of a worker by the group's lease time. Does nothing if it is not a member.
-    pub fn renew(&mut self, leases: &Leases, key: &GroupKey, worker: WorkerId, now: Monotonic) {
-        if let Ok(group) = leases.group_with(key, worker) {
-            self.groups.entry(group.id).or_default().workers.insert(worker, now + group.lease_time);
+    ///
+    /// # Errors
+    /// [`Expiring`] if the unfinished plan removes the worker.
+    pub fn renew(&mut self, leases: &Leases, key: &GroupKey, worker: WorkerId, now: Monotonic) -> Result<(), Expiring> {
+        if self.expiring.contains(&worker) {
+            return Err(Expiring);
         }
+        if let Ok(group) = leases.group_with(key, worker) {
+            self.groups.entry(group.id).or_default().workers.insert(worker, Deadline::new(group, now));
+        }
+        Ok(())
+    }
+
+    /// Records that workers can renew and checkpoint now. A long gap since the last call was an outage, after which
+    /// every worker and handover gets a full lease time, as after a failover.
+    pub fn note_serving(&mut self, leases: &Leases, now: Monotonic) {
+        let gap = now.saturating_sub(self.served_at);
+        self.served_at = now;
+        if gap < OUTAGE_MIN {
+            return;
+        }
+
+        for group in leases.groups.values().filter(|group| gap >= group.lease_time / OUTAGE_DIVISOR) {
+            if let Some(deadlines) = self.groups.get_mut(&group.id) {
+                deadlines.restart(now + group.lease_time);
+            }
+        }
+    }
+
+    /// Records that each command of the last plan is applied, or can no longer be applied in this term.
+    pub fn finish_plan(&mut self) {
+        self.expiring.clear();
     }
 
     /// The commands to propose now. `shards` lists a stream's shards at `map_version`, or `None` if it is deleted.
     /// `changed_at` returns a version that differs after each change of the stream, including its deletion.
+    ///
+    /// Call [`Coordinator::finish_plan`] once their results are known.
     pub fn plan(
         &mut self,
         leases: &Leases,
@@ -51,7 +104,11 @@ impl Coordinator {
             if !is_settled {
                 deadlines.track(group, now);
             }
-            let mut changes = deadlines.overdue(now);
+            let mut changes = deadlines.overdue(self.served_at);
+            self.expiring.extend(changes.iter().filter_map(|change| match change {
+                Change::Expire(worker) => Some(*worker),
+                _ => None,
+            }));
             if changes.is_empty() && !is_settled && map_version >= group.map_version {
                 let Some(shards) = shards(key.stream) else {
                     commands.push((key.clone(), Command::Delete));
@@ -72,16 +129,30 @@ impl Coordinator {
 impl Deadlines {
     /// Starts deadlines for new workers and handovers, and drops those that are over.
     fn track(&mut self, group: &Group, now: Monotonic) {
-        let deadline = |known: Option<&Monotonic>| known.copied().unwrap_or(now + group.lease_time);
+        let deadline = |known: Option<&Deadline>| known.copied().unwrap_or(Deadline::new(group, now));
         self.workers = group.workers.keys().map(|worker| (*worker, deadline(self.workers.get(worker)))).collect();
         let revoked = group.leases().filter(|(_, lease)| lease.is_revoked).map(|(shard, lease)| (shard, lease.epoch));
         self.handovers = revoked.map(|lease| (lease, deadline(self.handovers.get(&lease)))).collect();
     }
 
+    fn restart(&mut self, at: Monotonic) {
+        let all = self.workers.values_mut().chain(self.handovers.values_mut());
+        for deadline in all.filter(|deadline| deadline.restarts < RESTARTS_MAX) {
+            deadline.at = deadline.at.max(at);
+            deadline.restarts += 1;
+        }
+    }
+
     fn overdue(&self, now: Monotonic) -> Vec<Change> {
-        let workers = self.workers.iter().filter(|(_, deadline)| **deadline <= now);
-        let handovers = self.handovers.iter().filter(|(_, deadline)| **deadline <= now);
+        let workers = self.workers.iter().filter(|(_, deadline)| deadline.at <= now);
+        let handovers = self.handovers.iter().filter(|(_, deadline)| deadline.at <= now);
         let seized = handovers.map(|((shard, epoch), _)| Change::Seize(*shard, *epoch));
         workers.map(|(worker, _)| Change::Expire(*worker)).chain(seized).collect()
+    }
+}
+
+impl Deadline {
+    fn new(group: &Group, now: Monotonic) -> Deadline {
+        Deadline { at: now + group.lease_time, restarts: 0 }
     }
 }

@@ -128,6 +128,11 @@ impl Group {
         self.leases.get(&shard).copied().unwrap_or(Lease::unowned(start))
     }
 
+    /// The lease on `shard`, if a worker holds it under `epoch`.
+    pub fn held(&self, shard: ShardId, epoch: Epoch) -> Option<Lease> {
+        self.leases.get(&shard).copied().filter(|lease| lease.owner.is_some() && lease.epoch == epoch)
+    }
+
     /// Attaches leases to a group that was serialized without them.
     pub fn with_leases(self, leases: Vec<(ShardId, Lease)>) -> Group {
         Group { leases: leases.into_iter().collect(), ..self }

@@ -168,11 +168,6 @@ impl Edit<'_> {
         }
     }
 
-    /// The lease on `shard`, if it is held under `epoch`.
-    fn held(&self, shard: ShardId, epoch: Epoch) -> Option<Lease> {
-        self.group.leases.get(&shard).copied().filter(|lease| lease.owner.is_some() && lease.epoch == epoch)
-    }
-
     fn checkpoint(
         &mut self,
         shard: ShardId,
@@ -187,7 +182,7 @@ impl Edit<'_> {
             }
             _ => epoch,
         };
-        let held = self.held(shard, epoch).ok_or(LeaseError::Fenced(shard))?;
+        let held = self.group.held(shard, epoch).ok_or(LeaseError::Fenced(shard))?;
         let position = checkpoint.map_or(held.position, Position::Checkpoint);
         if position.rank() < held.position.rank() {
             return Err(LeaseError::Backwards(shard));
@@ -214,12 +209,12 @@ impl Edit<'_> {
                 }
             }
             Change::Revoke(shard, epoch) => {
-                if let Some(lease) = self.held(shard, epoch) {
+                if let Some(lease) = self.group.held(shard, epoch) {
                     self.set(shard, Some(Lease { is_revoked: true, ..lease }));
                 }
             }
             Change::Seize(shard, epoch) => {
-                if let Some(lease) = self.held(shard, epoch) {
+                if let Some(lease) = self.group.held(shard, epoch) {
                     self.set(shard, Some(lease.released()));
                 }
             }

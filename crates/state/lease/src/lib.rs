@@ -20,7 +20,7 @@ mod query;
 mod rows;
 
 pub use command::{Change, Command, LeaseError, Release};
-pub use coordinator::Coordinator;
+pub use coordinator::{Coordinator, Expiring};
 pub use group::{Checkpoint, Epoch, Group, GroupKey, Lease, Position, Start, WorkerId};
 pub use leases::Leases;
 pub use lineage::ShardInfo;

@@ -46,6 +46,11 @@ impl World {
     }
 
     fn plan(&mut self) -> Option<Command> {
+        self.coordinator.note_serving(&self.leases, self.now);
+        self.plan_without_service()
+    }
+
+    fn plan_without_service(&mut self) -> Option<Command> {
         let shards = |_| Some(self.shards.clone());
         let version = MapVersion(self.version);
         self.coordinator.plan(&self.leases, version, |_| version, shards, self.now).pop().map(|(_, plan)| plan)
@@ -54,7 +59,20 @@ impl World {
     fn settle(&mut self) {
         while let Some(plan) = self.plan() {
             self.apply(plan).unwrap();
+            self.coordinator.finish_plan();
         }
+    }
+
+    fn renew(&mut self, worker: WorkerId) -> Result<(), Expiring> {
+        self.coordinator.renew(&self.leases, &key(), worker, self.now)
+    }
+
+    fn pass_outage(&mut self, seconds: u64) {
+        for _ in 0..seconds {
+            self.now += Duration::from_secs(1);
+            assert_eq!(self.plan_without_service(), None, "no deadline passes during an outage");
+        }
+        self.settle();
     }
 
     fn join_at(&mut self, name: &str, start: Start) -> WorkerId {
@@ -114,7 +132,7 @@ impl World {
         for _ in 0..seconds {
             self.now += Duration::from_secs(1);
             for worker in renewing {
-                self.coordinator.renew(&self.leases, &key(), *worker, self.now);
+                self.renew(*worker).unwrap();
             }
             self.settle();
         }
@@ -156,6 +174,57 @@ fn a_silent_worker_expires_and_a_new_leader_gives_it_a_full_lease_time_first() {
     world.pass(1, &[alive]);
     assert_eq!(world.held(alive), [0]);
     assert_eq!(world.leases.assignment(&key(), silent), Err(LeaseError::WorkerNotFound));
+}
+
+#[test]
+fn an_outage_gives_each_worker_and_handover_a_full_lease_time() {
+    let mut world = World::with_shards(2);
+    let workers = [world.join("a"), world.join("b")];
+    world.pass(9, &[]);
+    world.pass_outage(60);
+
+    world.pass(9, &[]);
+    assert_eq!(workers.map(|worker| world.held(worker).len()), [2, 0]);
+    world.pass(1, &[]);
+    assert!(world.group().workers.is_empty());
+}
+
+#[test]
+fn a_gap_that_is_short_for_the_lease_time_delays_no_expiry() {
+    let mut world = World::with_shards(1);
+    world.join("a");
+    world.pass(8, &[]);
+    world.pass_outage(2);
+    assert!(world.group().workers.is_empty());
+}
+
+#[test]
+fn repeated_outages_keep_a_worker_that_renews_between_them_but_not_a_dead_one() {
+    let mut world = World::with_shards(0);
+    let alive = world.join("a");
+    world.join("dead");
+
+    let workers_after_outage = |_| {
+        world.pass_outage(13);
+        world.pass(1, &[alive]);
+        world.group().workers.len()
+    };
+    assert_eq!(Vec::from_iter((0..6).map(workers_after_outage)), [2, 2, 2, 1, 1, 1]);
+}
+
+#[test]
+fn a_worker_cannot_renew_while_its_expiry_is_proposed_but_can_if_that_fails() {
+    let mut world = World::with_shards(1);
+    let worker = world.join("a");
+    world.pass(9, &[]);
+    world.now += Duration::from_secs(1);
+    assert!(world.plan().is_some());
+    assert_eq!(world.renew(worker), Err(Expiring));
+
+    world.coordinator.finish_plan();
+    assert_eq!(world.renew(worker), Ok(()));
+    world.pass(9, &[]);
+    assert_eq!(world.held(worker), [0]);
 }
 
 #[test]

@@ -1,11 +1,12 @@
 //! The leader's own writes: it assigns and expires leases, and removes expired items.
 
-use super::with_coordinator;
+use super::renewals::with_coordinator;
 use crate::expiry::{WaitTimes, wait_times};
 use crate::hosted_group::HostedGroup;
 use anabranch_cluster::{NodeError, ViewWatch, lineage};
+use anabranch_consensus::Headway;
 use anabranch_coordination::{Command, Request, encode};
-use anabranch_lease::{Change, Command as LeaseCommand, GroupKey};
+use anabranch_lease::{Change, Command as LeaseCommand, Coordinator, GroupKey};
 use anabranch_runtime::{GAP_TOLERATED, PROVEN_AFTER};
 use anabranch_types::Timestamp;
 use std::sync::Arc;
@@ -18,14 +19,25 @@ const ITEM_CHECK_EVERY: Duration = Duration::from_secs(2);
 /// Plans after every change of a group, and at intervals. A plan visits every group, so a change of the catalog does
 /// not start one.
 pub(super) async fn assign_leases(host: &HostedGroup, view: ViewWatch) {
+    let mut planned_term = None;
+    let mut headway = Headway::default();
     loop {
         let shared = host.shared();
         let mut revisions = shared.coordination.lease_revisions();
-        if host.is_leader()
-            && let Err(error) = plan(host, &view).await
+
+        // Only this task starts the coordinator again, so it never forgets an expiry that is still being proposed.
+        let term = host.is_leader().then(|| host.group().term());
+        if std::mem::replace(&mut planned_term, term) != term
+            && let Ok(coordination) = host.coordination()
+        {
+            *coordination.renewals.coordinator.lock() = Coordinator::default();
+        }
+        if term.is_some()
+            && let Err(error) = plan(host, &view, host.group().has_advanced(&mut headway)).await
         {
             tracing::debug!(%error, "lease plan not applied");
         }
+
         tokio::select! {
             () = host.env().tick(LEASE_CHECK_EVERY) => {}
             Ok(()) = revisions.changed() => {}
@@ -34,9 +46,8 @@ pub(super) async fn assign_leases(host: &HostedGroup, view: ViewWatch) {
 }
 
 /// A new leader may plan before it has applied the whole log. The state machine rejects such a plan as stale.
-async fn plan(host: &HostedGroup, view: &ViewWatch) -> Result<(), NodeError> {
+async fn plan(host: &HostedGroup, view: &ViewWatch, is_serving: bool) -> Result<(), NodeError> {
     let map = Arc::clone(&view.load().map);
-    let now = host.monotonic();
     if map.is_restoring() {
         // Older commands import a group before its stream, and a plan would delete it.
         return Ok(());
@@ -45,14 +56,23 @@ async fn plan(host: &HostedGroup, view: &ViewWatch) -> Result<(), NodeError> {
     let find = |stream| map.stream(stream).or_else(|| map.hidden_stream(stream));
     let changed_at = |stream| find(stream).map_or(map.version(), |found| found.stream.version);
     let shards = |stream| find(stream).map(|found| lineage(found));
-    let plans =
-        with_coordinator(host, |coordinator, leases| coordinator.plan(leases, map.version(), changed_at, shards, now))
-            .await?;
+    let renewals = &host.coordination()?.renewals;
+    let _planning = renewals.planning.lock().await;
+    let plans = with_coordinator(host, |coordinator, leases| {
+        let now = host.monotonic();
+        if is_serving {
+            coordinator.note_serving(leases, now);
+        }
+        coordinator.plan(leases, map.version(), changed_at, shards, now)
+    });
 
-    let proposals = plans.into_iter().map(|(key, command)| async move {
+    let proposals = plans.await?.into_iter().map(|(key, command)| async move {
         submit(host, Command::Lease(key.clone(), command.clone())).await.map(|()| log(&key, &command))
     });
-    futures::future::try_join_all(proposals).await.map(drop)
+    // An error must not end the wait for the others, which may still be applied.
+    let results = futures::future::join_all(proposals).await;
+    renewals.coordinator.lock().finish_plan();
+    results.into_iter().collect()
 }
 
 fn log(key: &GroupKey, command: &LeaseCommand) {
