@@ -119,15 +119,13 @@ impl Checker {
             Event::Limits { records, bytes } => self.limits = Some((records, bytes)),
             Event::Call { op, stream, operation } => self.catalog.begin(line, op, stream, operation, findings),
             Event::Answered { op, verdict } => self.catalog.end(line, op, verdict, findings),
-            Event::Granted { shard, epoch, parents, after } => {
-                self.leases.grant(
-                    line,
-                    (shard, epoch),
-                    &parents,
-                    after.map_or(Position::Start, Position::After),
-                    findings,
-                );
+            Event::Granted { shard, epoch, parents, after, now_ms } => {
+                let position = after.map_or(Position::Start, Position::After);
+                self.leases.grant(line, (shard, epoch), &parents, position, findings);
+                self.leases.tenure((shard, epoch)).granted_ms = now_ms;
             }
+            Event::Confirmed { shard, epoch, until_ms } => self.leases.tenure((shard, epoch)).confirm(until_ms),
+            Event::Abandoned { shard, epoch, now_ms } => self.leases.tenure((shard, epoch)).abandon(now_ms),
             Event::Checkpoint { op, shard, epoch, after, finishes } => {
                 let position = if finishes { Position::End } else { after.map_or(Position::Start, Position::After) };
                 self.leases.begin_checkpoint(op, (shard, epoch), position);

@@ -112,7 +112,19 @@ pub enum Event {
         parents: Vec<u32>,
         /// The checkpoint that the lease starts after.
         after: Option<Sequence>,
+        /// Required with [`Event::Confirmed`].
+        #[serde(default)]
+        now_ms: u64,
     },
+    /// A checkpoint succeeded without `revoked`, so the worker may process the shard until this time.
+    Confirmed {
+        shard: u32,
+        epoch: u64,
+        /// A lease time after the checkpoint was sent.
+        until_ms: u64,
+    },
+    /// A worker is about to release a lease or to join again, so the shard may move at once.
+    Abandoned { shard: u32, epoch: u64, now_ms: u64 },
     /// A worker sends a checkpoint.
     Checkpoint {
         /// A unique number for the call.

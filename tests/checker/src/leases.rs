@@ -29,6 +29,29 @@ struct Shard {
     accepted: BTreeMap<u64, Position>,
     /// The furthest checkpoint that was sent, whatever its outcome.
     sent: Option<Position>,
+    tenures: BTreeMap<u64, Tenure>,
+}
+
+/// When the worker of one epoch could process its shard.
+#[derive(Debug, Default)]
+pub(crate) struct Tenure {
+    pub granted_ms: u64,
+    confirmed_until_ms: u64,
+    abandoned_ms: Option<u64>,
+}
+
+impl Tenure {
+    pub fn confirm(&mut self, until_ms: u64) {
+        self.confirmed_until_ms = self.confirmed_until_ms.max(until_ms);
+    }
+
+    pub fn abandon(&mut self, now_ms: u64) {
+        self.abandoned_ms.get_or_insert(now_ms);
+    }
+
+    fn end_ms(&self) -> u64 {
+        self.confirmed_until_ms.min(self.abandoned_ms.unwrap_or(u64::MAX))
+    }
 }
 
 #[derive(Debug, Default)]
@@ -68,6 +91,10 @@ impl Leases {
         }
     }
 
+    pub fn tenure(&mut self, (shard, epoch): (u32, u64)) -> &mut Tenure {
+        self.shards.entry(shard).or_default().tenures.entry(epoch).or_default()
+    }
+
     pub fn begin_checkpoint(&mut self, op: u64, (shard, epoch): (u32, u64), position: Position) {
         let known = self.shards.entry(shard).or_default();
         known.sent = known.sent.max(Some(position));
@@ -98,6 +125,18 @@ impl Leases {
                     let what = format!("shard {shard} moved back from {reached:?} to {at:?} in epoch {epoch}");
                     findings.add(Invariant::I7, line, what);
                 }
+            }
+
+            let mut held_until_ms = 0;
+            for (epoch, tenure) in &known.tenures {
+                if tenure.granted_ms < held_until_ms {
+                    let early_ms = held_until_ms - tenure.granted_ms;
+                    let what = format!(
+                        "shard {shard} was granted in epoch {epoch} {early_ms} ms before a confirmed lease ended"
+                    );
+                    findings.add(Invariant::I7, line, what);
+                }
+                held_until_ms = held_until_ms.max(tenure.end_ms());
             }
         }
     }

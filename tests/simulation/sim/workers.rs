@@ -1,8 +1,8 @@
 //! Workers of one consumer group. They rejoin through random nodes, stall past their lease time, ignore revocations, and
-//! checkpoint under leases that have ended. Each lease counts as one reader, so a gap after a checkpoint violates I5.
+//! checkpoint at the last moment or under leases that have ended. Each lease counts as one reader, so a gap after a checkpoint violates I5.
 
 use crate::client::{RESPONSE_TIMEOUT, World, context, sequence, stream, stream_name};
-use crate::client_port::ClientPort;
+use crate::client_port::{ClientPort, NoResponse};
 use crate::reader::for_checker;
 use anabranch_api::{
     Checkpoint, Consume, ConsumerGroups, GroupEvent, GroupSelector, GroupStart, GroupUpdate, LeaseId, Release,
@@ -14,7 +14,7 @@ use futures::channel::mpsc;
 use futures::{SinkExt, StreamExt};
 use rand::Rng;
 use rand::rngs::StdRng;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -24,10 +24,18 @@ const LEASE_TIME: Duration = Duration::from_secs(2);
 const SESSION_MS: std::ops::RangeInclusive<u64> = 500..=8_000;
 /// Added to an epoch to get a reader number that no other client has.
 const FIRST_READER: u64 = 1 << 32;
+/// The leader notices a deadline within this time.
+const EXPIRY_DELAY_MS: u64 = 200;
+/// Each host of the simulation has a clock of its own, and they advance in steps.
+const CLOCK_ERROR_MS: u64 = 20;
 const PAUSE: Duration = Duration::from_millis(100);
 
 fn group() -> GroupSelector {
     GroupSelector { stream: stream(), name: ConsumerName::new("workers").expect("a valid name") }
+}
+
+fn now_ms() -> u64 {
+    turmoil::sim_elapsed().expect("workers run in the simulation").as_millis() as u64
 }
 
 struct Worker {
@@ -40,6 +48,12 @@ struct Worker {
     fault_chance: f64,
     /// The last record received under each lease that the worker ever had.
     received: BTreeMap<LeaseId, Option<SequenceNumber>>,
+    /// The leases of the current stream that it has not released.
+    held: BTreeSet<LeaseId>,
+    /// When it last got a successful response.
+    renewed_ms: u64,
+    /// Whether a join had no known result. It could still be applied, and would end the leases of a later stream.
+    has_lost_join: bool,
 }
 
 impl World {
@@ -51,6 +65,9 @@ impl World {
             name,
             fault_chance,
             received: BTreeMap::new(),
+            held: BTreeSet::new(),
+            renewed_ms: 0,
+            has_lost_join: false,
         }
     }
 
@@ -59,6 +76,9 @@ impl World {
         let mut worker = self.worker(format!("worker {number}"), 0.03);
         while !stop.load(Ordering::Relaxed) {
             worker.session().await;
+            if std::mem::take(&mut worker.has_lost_join) {
+                worker.name = format!("worker {number} at {}", now_ms());
+            }
         }
     }
 
@@ -109,15 +129,20 @@ impl Worker {
             };
             drop(tokio::time::timeout(span, forward).await);
         });
+        let mut has_joined = false;
         let handle = async {
             while let Some((event, parents)) = receiver.next().await {
+                has_joined = true;
                 if !self.handle(event, parents).await {
                     break;
                 }
             }
             receiver.close();
         };
-        let (_ended, ()) = futures::future::join(stream, handle).await;
+        let (ended, ()) = futures::future::join(stream, handle).await;
+
+        self.has_lost_join |= !has_joined && ended != Err(NoResponse::NotSent);
+        self.held.clone().into_iter().for_each(|lease| self.abandon(lease));
         tokio::time::sleep(PAUSE).await;
     }
 
@@ -126,16 +151,20 @@ impl Worker {
         if self.rng.random_bool(self.fault_chance / 3.0) {
             tokio::time::sleep(LEASE_TIME.mul_f64(self.rng.random_range(0.5..2.0))).await;
         }
+        if self.rng.random_bool(self.fault_chance / 3.0) {
+            self.checkpoint_at_the_deadline().await;
+        }
         if self.rng.random_bool(self.fault_chance) && !self.received.is_empty() {
             let any = self.received.keys().nth(self.rng.random_range(0..self.received.len())).expect("in range");
             self.checkpoint(*any, Release::Keep).await;
         }
         match event {
-            GroupEvent::Heartbeat(worker, _) => drop(self.update(GroupUpdate::Renew(worker)).await),
+            GroupEvent::Heartbeat(worker, _) => _ = self.update(GroupUpdate::Renew(worker)).await,
             GroupEvent::Granted { lease, checkpoint, .. } => {
                 let last = checkpoint.map(|checkpoint| checkpoint.sequence_number);
                 let (shard, epoch, after) = (lease.shard.0, lease.epoch.0, last.map(sequence));
-                self.world.history.record(Event::Granted { shard, epoch, parents, after });
+                self.world.history.record(Event::Granted { shard, epoch, parents, after, now_ms: now_ms() });
+                self.held.insert(lease);
                 self.received.insert(lease, last);
             }
             GroupEvent::Records { lease, records, .. } => {
@@ -162,6 +191,19 @@ impl Worker {
         true
     }
 
+    /// Lets a checkpoint race the worker's expiry.
+    async fn checkpoint_at_the_deadline(&mut self) {
+        let Some(lease) = self.held.first().copied() else { return };
+        let due_ms = self.renewed_ms + LEASE_TIME.as_millis() as u64 + self.rng.random_range(0..EXPIRY_DELAY_MS);
+        tokio::time::sleep(Duration::from_millis(due_ms.saturating_sub(now_ms() + EXPIRY_DELAY_MS / 2))).await;
+        self.checkpoint(lease, Release::Keep).await;
+    }
+
+    fn abandon(&mut self, lease: LeaseId) {
+        self.held.remove(&lease);
+        self.world.history.record(Event::Abandoned { shard: lease.shard.0, epoch: lease.epoch.0, now_ms: now_ms() });
+    }
+
     /// No records stand for the end of the shard.
     fn record_read(&mut self, lease: LeaseId, records: &[anabranch_api::Record]) {
         let (history, last) =
@@ -177,15 +219,24 @@ impl Worker {
         let (shard, epoch, finishes) = (lease.shard.0, lease.epoch.0, release == Release::Finish);
         self.world.history.record(Event::Checkpoint { op, shard, epoch, after: last.map(sequence), finishes });
         let checkpoint = last.map(|sequence_number| Checkpoint { sequence_number, sub_sequence_number: None });
-        let is_accepted = self.update(GroupUpdate::Checkpoint(lease, checkpoint, release)).await;
-        if is_accepted {
-            self.world.history.record(Event::Checkpointed { op });
+        if release != Release::Keep {
+            self.abandon(lease);
         }
-        is_accepted
+
+        let until_ms = now_ms() + LEASE_TIME.as_millis() as u64 - CLOCK_ERROR_MS;
+        let Some(is_revoked) = self.update(GroupUpdate::Checkpoint(lease, checkpoint, release)).await else {
+            return false;
+        };
+        self.world.history.record(Event::Checkpointed { op });
+        if !is_revoked && !self.has_lost_join {
+            self.world.history.record(Event::Confirmed { shard, epoch, until_ms });
+        }
+        true
     }
 
-    /// An unreliable worker calls random nodes until one responds. Returns whether the update was accepted.
-    async fn update(&mut self, update: GroupUpdate) -> bool {
+    /// An unreliable worker calls random nodes until one responds. Returns whether the lease is revoked, or `None` if
+    /// the update failed.
+    async fn update(&mut self, update: GroupUpdate) -> Option<bool> {
         for _ in 0..4 {
             let request = RequestId(self.rng.random());
             let node = if self.fault_chance == 0.0 { &self.node } else { self.world.any_node(&mut self.rng) };
@@ -193,9 +244,12 @@ impl Worker {
                 serving.coordination.update(&context(&serving, request), group(), update).await
             });
             if let Ok(result) = call.await {
-                return result.is_ok();
+                if result.is_ok() {
+                    self.renewed_ms = now_ms();
+                }
+                return result.ok();
             }
         }
-        false
+        None
     }
 }

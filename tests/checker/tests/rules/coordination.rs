@@ -13,9 +13,9 @@ fn sequence(number: Option<u32>) -> Option<Sequence> {
     number.map(|number| number.to_string().parse().expect("a decimal number"))
 }
 
-/// Shard 1 is the child of shard 0.
+/// Shard 1 is the child of shard 0. The epoch is also the time, in seconds.
 fn granted(shard: u32, epoch: u64, after: Option<u32>) -> Vec<Event> {
-    vec![Event::Granted { shard, epoch, parents: (0..shard).collect(), after: sequence(after) }]
+    vec![Event::Granted { shard, epoch, parents: (0..shard).collect(), after: sequence(after), now_ms: epoch * 1_000 }]
 }
 
 /// An acknowledged checkpoint of shard 0. Without a record it finishes the shard.
@@ -52,6 +52,20 @@ fn each_broken_lease_rule_is_reported() {
         let found = violations([granted(0, 1, None), second, third]);
         assert!(found.starts_with("I7") && found.contains(what), "{what}: {found}");
     }
+}
+
+#[test]
+fn a_confirmed_lease_lasts_its_time_unless_its_worker_abandons_it() {
+    let confirmed = |until_ms| vec![Event::Confirmed { shard: 0, epoch: 1, until_ms }];
+    let abandoned = |now_ms| vec![Event::Abandoned { shard: 0, epoch: 1, now_ms }];
+    let check = |events: Vec<Event>, until_ms| {
+        violations([granted(0, 1, None), granted(0, 2, None), confirmed(until_ms), events])
+    };
+
+    assert_eq!(check(Vec::new(), 2_000), "");
+    assert_eq!(check(abandoned(1_900), 2_500), "");
+    assert!(check(Vec::new(), 2_500).contains("epoch 2 500 ms before a confirmed lease ended"));
+    assert!(check(abandoned(2_100), 2_500).contains("100 ms before"));
 }
 
 #[test]
