@@ -95,6 +95,9 @@ pub struct DevArgs {
     /// Enforce the AWS rate limits on control-plane operations, such as CreateStream.
     #[arg(long, env = "ANABRANCH_CALL_LIMITS", value_parser = BoolishValueParser::new())]
     pub call_limits: bool,
+    /// Pause between small fan-out events for KCL, in milliseconds. 0 sends each write at once [default: 200].
+    #[arg(long, env = "ANABRANCH_KCL_EVENT_INTERVAL_MS", value_name = "MILLISECONDS")]
+    pub kcl_event_interval_ms: Option<u64>,
     /// Keep data in a temporary directory that is deleted on exit.
     #[arg(long, env = "ANABRANCH_EPHEMERAL", value_parser = BoolishValueParser::new())]
     pub ephemeral: bool,
@@ -246,6 +249,9 @@ impl DevArgs {
             feature_level: self.feature_level.unwrap_or(FEATURE_LEVEL),
             upgrade_wait: std::time::Duration::ZERO,
             connection_lifetime: self.cluster.peer_listen.and(Some(crate::config::CONNECTION_LIFETIME_DEFAULT)),
+            kcl_event_interval: self
+                .kcl_event_interval_ms
+                .map_or(anabranch_aws_api::KCL_EVENT_INTERVAL_DEFAULT, std::time::Duration::from_millis),
             file: None,
             groups: self.groups,
             streams: self.streams,

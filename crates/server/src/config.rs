@@ -78,6 +78,8 @@ pub const REPLACE_DOWN_AFTER_DEFAULT: Duration = Duration::from_secs(900);
 pub const UPGRADE_WAIT_DEFAULT: Duration = Duration::from_hours(24);
 /// The default for [`NodeConfig::connection_lifetime`] on a node with a peer port.
 pub const CONNECTION_LIFETIME_DEFAULT: Duration = Duration::from_secs(120);
+/// Well below the five seconds after which a subscriber expects a heartbeat.
+const KCL_EVENT_INTERVAL_MAX: Duration = Duration::from_secs(2);
 pub const LOG_FILTER_DEFAULT: &str = "info,openraft=error";
 
 const MIB: u64 = 1024 * 1024;
@@ -162,6 +164,8 @@ pub struct NodeConfig {
     pub upgrade_wait: Duration,
     /// The longest time before a client is made to reconnect. `None` sets no limit.
     pub connection_lifetime: Option<Duration>,
+    /// The pause between small fan-out events for KCL. Zero turns its pacing off.
+    pub kcl_event_interval: Duration,
     /// The number of data groups at bootstrap, from 1 to [`GROUPS_MAX`]. Empty groups retire down to this number.
     pub groups: u32,
     /// Streams that are created at start where they do not exist.
@@ -378,6 +382,7 @@ impl NodeConfig {
                 invalid_access_key.is_none(),
                 "must be unique and 1 to 128 characters of [A-Za-z0-9_]",
             ),
+            ("kcl_event_interval_ms", self.kcl_event_interval <= KCL_EVENT_INTERVAL_MAX, "must be at most 2000"),
             ("drain_timeout_seconds", !self.drain_timeout.is_zero(), "must be at least 1"),
             (
                 "log.segment_bytes",

@@ -4,6 +4,10 @@
 //! read therefore stalls only its own subscription.
 
 mod message;
+mod pacing;
+
+pub use pacing::KCL_EVENT_INTERVAL_DEFAULT;
+pub(crate) use pacing::Pacing;
 
 use crate::encoding::Encoding;
 use crate::kinesis;
@@ -49,6 +53,7 @@ pub(crate) struct Events {
     pub(crate) env: Env,
     /// When the subscription began.
     pub(crate) started: Monotonic,
+    pub(crate) pacing: Option<Pacing>,
 }
 
 enum Stage {
@@ -60,8 +65,8 @@ enum Stage {
 }
 
 impl Events {
-    /// Builds the response body. It ends without an exception when the subscription expires, the node drains, or an
-    /// event does not fit in memory. The client then subscribes again after its last event.
+    /// Builds the response body. It ends without an exception when the subscription expires, the node drains, an
+    /// event does not fit in memory, or [`Pacing`] ends it. The client then subscribes again after its last event.
     pub(crate) fn into_body(self) -> StreamingBody {
         let messages = stream::unfold((self, Stage::Opening), |(mut events, stage)| async move {
             let (message, stage) = match stage {
@@ -82,20 +87,35 @@ impl Events {
         let stopping = &self.stopping;
         let env = &self.env;
         let started = self.started;
+        if self.pacing.as_ref().is_some_and(|pacing| pacing.is_over(env.clock.monotonic().saturating_sub(started))) {
+            return None;
+        }
+
         let drained = async {
             stopping.cancelled().await;
             wait_for_duration_min(env, started).await;
         };
+        let read = async {
+            if let Some(pause) = self.pacing.as_mut().and_then(Pacing::take_pause) {
+                env.sleep(pause).await;
+            }
+            self.subscription.next_event().await
+        };
         let next = tokio::select! {
             biased;
             () = drained => return None,
-            next = self.subscription.next_event() => next,
+            next = read => next,
         };
+
         let message = match next {
             Ok(event) => {
                 let event = event?;
                 let stage = if event.child_shards.is_empty() { Stage::Running } else { Stage::ShardEnded };
+                let pacing = self.pacing.as_mut().filter(|_| Pacing::applies_to(&event));
                 let encoded = shared_message(self.encoding, event, &self.memory);
+                if let Some(pacing) = pacing {
+                    pacing.count(encoded.len());
+                }
                 let charged = charged(encoded, &self.memory, &self.connection).await;
                 charged.map(|message| (message, stage))
             }

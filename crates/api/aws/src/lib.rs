@@ -19,4 +19,5 @@ mod service;
 mod tests;
 
 pub use encoding::{Encoded, Encoding};
+pub use event_stream::KCL_EVENT_INTERVAL_DEFAULT;
 pub use service::KinesisService;

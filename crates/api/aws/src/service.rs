@@ -2,22 +2,30 @@
 
 use crate::checks::{self, Checked};
 use crate::errors::WireError;
-use crate::event_stream::{self, Events};
+use crate::event_stream::{self, Events, KCL_EVENT_INTERVAL_DEFAULT, Pacing};
 use crate::invocation;
 use crate::kinesis::{self, Operation, Output};
 use anabranch_api::Kinesis;
 use anabranch_http::{Backend, Call, OperationInfo, Rejection, Reply, ReplyFuture, Service};
 use anabranch_types::RequestId;
 use http::request::Parts;
+use std::time::Duration;
 
 /// The Kinesis Data Streams protocol in front of a [`Kinesis`] implementation.
 pub struct KinesisService {
     backend: Backend<dyn Kinesis>,
+    kcl_event_interval: Duration,
 }
 
 impl KinesisService {
     pub fn new(backend: Backend<dyn Kinesis>) -> Self {
-        KinesisService { backend }
+        KinesisService { backend, kcl_event_interval: KCL_EVENT_INTERVAL_DEFAULT }
+    }
+
+    /// Sets the pause between small events for KCL. With zero, KCL is served like any other subscriber.
+    #[must_use]
+    pub fn with_kcl_event_interval(self, kcl_event_interval: Duration) -> Self {
+        KinesisService { kcl_event_interval, ..self }
     }
 
     async fn serve(&self, mut call: Call<'_>) -> Result<Reply, WireError> {
@@ -41,6 +49,7 @@ impl KinesisService {
                     stopping: call.env.tasks.stopping(),
                     env: call.env.clone(),
                     started: call.env.clock.monotonic(),
+                    pacing: Pacing::of(&call.head.headers, self.kcl_event_interval),
                 };
                 Ok(Reply::streaming(event_stream::MEDIA_TYPE, events.into_body()))
             }

@@ -2,6 +2,7 @@
 #![allow(clippy::disallowed_methods, reason = "clients run as tasks of their test, and time is paused")]
 
 mod event_streams;
+mod kcl_pacing;
 mod order_of_checks;
 
 use crate::*;

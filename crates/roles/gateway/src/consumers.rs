@@ -12,7 +12,7 @@ mod subscription;
 pub(crate) use feed::Feeds;
 pub(crate) use list_stream_consumers::list_stream_consumers;
 pub(crate) use register_stream_consumer::register_stream_consumer;
-pub(crate) use shard_reader::ShardReader;
+pub(crate) use shard_reader::{Backlogs, ShardReader};
 pub(crate) use spacing::Spacing;
 pub(crate) use subscribe_to_shard::{check_subscription, subscribe_to_shard};
 

@@ -1,7 +1,7 @@
 //! The gateway's state and options, and the helpers that all operations use.
 
 use crate::call_rates::{CallRates, CallsPerSecond};
-use crate::consumers::{Feeds, Spacing};
+use crate::consumers::{Backlogs, Feeds, Spacing};
 use crate::coordination::CoordinationCache;
 use crate::encryption::DataKeys;
 use crate::groups::LagMetrics;
@@ -147,6 +147,7 @@ pub struct GatewayState {
     pub(crate) lag_metrics: Arc<LagMetrics>,
     pub(crate) queue_watches: QueueWatches,
     pub(crate) feeds: Feeds,
+    pub(crate) backlogs: Backlogs,
     pub(crate) spacing: Spacing,
     pub(crate) started: Monotonic,
     pub(crate) env: Env,
@@ -182,6 +183,7 @@ impl Gateway {
             lag_metrics: Arc::default(),
             queue_watches: QueueWatches::default(),
             feeds: Feeds::default(),
+            backlogs: Backlogs::default(),
             spacing: Spacing::default(),
             started: env.clock.monotonic(),
             env,

@@ -50,6 +50,10 @@ groups = 4
 # reserved for flushing. In-flight requests get the rest.
 drain_timeout_seconds = 30
 
+# The pause between small fan-out events for KCL, which calls its processor once for each event.
+# 0 sends each write at once, and a processor with a cost for each call then falls behind.
+# kcl_event_interval_ms = 200
+
 # A file with more users and their policies. It is reloaded when it changes.
 # See docs/reference/access.md.
 # users_file = "/etc/anabranch/users.toml"

@@ -14,6 +14,7 @@ use super::{
     StorageConfig, TelemetryConfig, TlsFiles, UsersFile, Violation, credentials, schema,
 };
 use anabranch_api::Operation;
+use anabranch_aws_api::KCL_EVENT_INTERVAL_DEFAULT;
 use anabranch_catalog::{FEATURE_LEVEL, NodeRoles};
 use anabranch_gateway::CallsPerSecond;
 use anabranch_http::TlsName;
@@ -56,6 +57,7 @@ struct FileConfig {
     groups: u32,
     #[serde(default = "default_drain_timeout_seconds")]
     drain_timeout_seconds: u32,
+    kcl_event_interval_ms: Option<u64>,
     console: Option<bool>,
     #[serde(default)]
     require_tls: bool,
@@ -227,6 +229,7 @@ impl FileConfig {
             require_tls: self.require_tls,
             users_file: self.users_file,
             feature_level: FEATURE_LEVEL,
+            kcl_event_interval: self.kcl_event_interval_ms.map_or(KCL_EVENT_INTERVAL_DEFAULT, Duration::from_millis),
             groups: self.groups,
             streams: Vec::new(),
             log: self.log,

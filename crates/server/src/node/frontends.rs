@@ -133,7 +133,8 @@ impl Frontends {
 
         let backends = Backends::default();
         let grpc = GrpcApi::new(backends.kinesis.clone(), grpc_options, env.clone());
-        let server = HttpServer::new(KinesisService::new(backends.kinesis.clone()), http_options, env.clone());
+        let kinesis = KinesisService::new(backends.kinesis.clone()).with_kcl_event_interval(config.kcl_event_interval);
+        let server = HttpServer::new(kinesis, http_options, env.clone());
         let server = server.with_service(DynamoDbService::new(backends.tables.clone()));
         let server = server.with_service(CloudWatchService::new(backends.metrics.clone()));
         let mut server = server.with_service(StsService::new(backends.identity.clone(), roles));

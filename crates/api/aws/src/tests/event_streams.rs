@@ -19,7 +19,7 @@ fn number() -> SequenceNumber {
     SequenceNumber::of_record(epoch, Counter::new(0, 9, 1), NOW)
 }
 
-fn event(data: &[u8]) -> SubscribeToShardEvent {
+pub(super) fn event(data: &[u8]) -> SubscribeToShardEvent {
     let record = Record {
         sequence_number: number(),
         arrival: Timestamp::from_millis(1_742_000_000_045),
@@ -57,7 +57,7 @@ fn endless_server() -> TestServer {
     server
 }
 
-fn subscribe(encoding: Encoding) -> Request<Full<Bytes>> {
+pub(super) fn subscribe(encoding: Encoding) -> Request<Full<Bytes>> {
     let operation = Operation::SubscribeToShard;
     signed_as(encoding, "SubscribeToShard", encoded(operation, &good_input(operation), encoding).bytes)
 }

@@ -5,14 +5,38 @@
 use super::feed::{Membership, Page};
 use crate::gateway::Gateway;
 use anabranch_cluster::{NodeError, ReadRequest};
+use anabranch_runtime::{BATCH_BYTES_MIN, MemoryBudget};
 use anabranch_types::{Counter, Monotonic};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// A reader that needs longer for a reply does not join. Its limit would be charged for pages that it never takes.
 const JOIN_WITHIN: Duration = Duration::from_millis(250);
 
+/// The pages of the readers that catch up share the request memory divided by this. A slow client holds two pages of
+/// each shard, and base64 adds a third, so together they hold about a third of the memory.
+const BACKLOG_DIVISOR: u64 = 8;
+
+/// Counts a gateway's readers that are behind the tip, across all consumers.
+///
+/// Readers that start together all find the memory empty. Sized by that alone, their pages would fill it, and the node
+/// would close the connection of a client that reads as fast as it can.
+#[derive(Default)]
+pub(crate) struct Backlogs(Arc<()>);
+
+impl Backlogs {
+    fn page_bytes_max(&self, memory: &MemoryBudget) -> u64 {
+        let readers = (Arc::strong_count(&self.0) as u64 - 1).max(1);
+        (memory.usage().bytes_max / BACKLOG_DIVISOR / readers).max(BATCH_BYTES_MIN)
+    }
+}
+
 #[derive(Default)]
 pub(crate) struct ShardReader {
+    /// Whether its own last read reached the tip.
+    has_caught_up: bool,
+    /// Counts it among the [`Backlogs`].
+    backlog: Option<Arc<()>>,
     /// The position and the time of its own last read, if that reached the tip.
     tip: Option<(Counter, Monotonic)>,
     membership: Option<Membership>,
@@ -40,10 +64,18 @@ impl ShardReader {
         }
 
         self.membership = None;
+        if !self.has_caught_up {
+            self.backlog.get_or_insert_with(|| Arc::clone(&gateway.backlogs.0));
+        }
+        let bytes_max = request.bytes_max.min(gateway.backlogs.page_bytes_max(&gateway.options.memory));
+        let request = ReadRequest { bytes_max, ..request };
         // Boxed, so that the reads from the feed stay small.
         let reply = Box::pin(gateway.read_until(request, now + request.wait_max, deadline)).await?;
-        if reply.millis_behind_latest == 0 && !reply.ended {
-            self.tip = Some((reply.next, gateway.env.clock.monotonic()));
+
+        self.has_caught_up = reply.millis_behind_latest == 0;
+        if self.has_caught_up {
+            self.backlog = None;
+            self.tip = (!reply.ended).then(|| (reply.next, gateway.env.clock.monotonic()));
         }
         Ok(reply.into())
     }

@@ -58,6 +58,9 @@ impl SharedArgs {
         if let Some(endpoint) = &args.telemetry.otlp_endpoint {
             pass("--otlp-endpoint", endpoint.as_str().to_owned());
         }
+        if let Some(interval) = args.kcl_event_interval_ms {
+            pass("--kcl-event-interval-ms", interval.to_string());
+        }
         words.extend(args.channels.flags(args.tiering.uses_s3()));
         words.extend(args.tiering.flags());
         if args.no_limits {

@@ -15,8 +15,9 @@ use std::time::Duration;
 const NEWS_MAX: usize = 256;
 /// A member is dismissed once it has this many pages, or more than its next read may return.
 const QUEUED_PAGES_MAX: usize = 64;
-/// An older page may no longer end at the tip, so its age counts as the reader's lag.
-const FRESH_FOR: Duration = Duration::from_millis(100);
+/// An older page may no longer end at the tip, so its age counts as the reader's lag. It exceeds the default pause
+/// between KCL's events, because some processors wait for a lag of 0.
+const FRESH_FOR: Duration = Duration::from_millis(250);
 /// An older page is dropped, because the memory of a queue cannot be reclaimed, and its records may expire.
 const KEPT_FOR: Duration = Duration::from_secs(1);
 
