@@ -4,11 +4,13 @@ import contextlib
 import os
 import re
 import ssl
+import sys
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
 import grpc
+from grpc.experimental.gevent import init_gevent
 
 from ._credentials import Credentials, basic, from_environment, signed, variable
 from ._errors import Error
@@ -30,12 +32,22 @@ _grpc_process: int | None = None
 def claim_process() -> None:
     """gRPC's threads do not survive a fork, and an inherited writer id would have new records taken for resends."""
     global _grpc_process
-    _grpc_process = _grpc_process or os.getpid()
+    if not _grpc_process:
+        _grpc_process = os.getpid()
+        _follow_gevent()
     if is_forked():
         raise RuntimeError(
             "this process is a fork of one that has used anabranch_client, which gRPC does not support: "
             'fork before the first put or call, or use the start method "spawn" of multiprocessing'
         )
+
+
+def _follow_gevent() -> None:
+    """Under gevent, gRPC's threads are greenlets, and its first wait would block all of them."""
+    monkey = sys.modules.get("gevent.monkey")
+    is_active = getattr(sys.modules.get("grpc._cython.cygrpc"), "g_gevent_activated", False)
+    if monkey and monkey.is_module_patched("threading") and not is_active:
+        init_gevent()
 
 
 def is_forked() -> bool:
