@@ -109,6 +109,8 @@ func (c *Client) open(endpoint string) (*grpc.ClientConn, error) {
 	}
 	return grpc.NewClient("dns:///"+target,
 		grpc.WithAuthority(auth.host),
+		// Otherwise each connection also waits for the lookup of a TXT record.
+		grpc.WithDisableServiceConfig(),
 		grpc.WithTransportCredentials(transport),
 		grpc.WithPerRPCCredentials(auth),
 		// Without keepalive, a call to a frozen node never ends.
