@@ -1,7 +1,11 @@
 """Finds the programs that put a library under the contract, and runs programs.
 
-`worker STREAM GROUP NAME LEASE_SECONDS DELAY_MS [FAIL_PREFIX]` sleeps for each record, and prints its data with one
-write. Its handler fails at data with the prefix, and it then exits with 1. SIGTERM stops it cleanly.
+`worker STREAM GROUP NAME [SETTING=VALUE]...` prints each record's data with one write. SIGTERM stops it cleanly.
+
+- `delay_ms` is the handler's time for each record.
+- `call_ms` selects a batch handler, and is its time for each call. It first logs `call of RECORDS`.
+- `fails_at` is the data at which the handler fails. The program then exits with 1.
+- `lease_seconds`, `max_records`, `wait_seconds` and, except in Rust, `max_call_seconds` are the library's settings.
 
 `producer STREAM` puts each input line under its first word. At the end it prints `stored SHARD SEQUENCE_NUMBER` or
 `failed MESSAGE` for each, and exits with 1 if any failed.

@@ -42,6 +42,11 @@ class NumberedStream:
         """A single shard gets one key, so that it stores the records in the order of their numbers."""
         self.put(self.next_lines(count, size, keys=1 if self.shards == 1 else None))
 
+    def trickle(self, count):
+        """Puts one record at a time, so that a worker at the tip gets an event for each."""
+        for line in self.next_lines(count, keys=1 if self.shards == 1 else None):
+            self.kinesis.put_record(StreamName=self.name, PartitionKey=json.loads(line)["k"], Data=line)
+
     def reshard(self, is_split):
         def is_active():
             summary = self.kinesis.describe_stream_summary(StreamName=self.name)["StreamDescriptionSummary"]
