@@ -1,6 +1,6 @@
 //! Serves one connection.
 //!
-//! A connection ends when the client closes it, when it is idle, old or evicted, or when the node stops.
+//! A connection ends when the client closes it, when it is idle, old, failing or evicted, or when the node stops.
 
 mod activity;
 mod batching;
@@ -68,9 +68,10 @@ impl Requests {
         let state = self.state.clone();
         let client_name = self.client_name.clone();
         async move {
+            let started = server.env.clock.monotonic();
             let mut response = server.dispatch(request, state, client_name, open).await;
             if let Some(lifetime) = lifetime {
-                lifetime.mark_response(version, response.headers_mut());
+                lifetime.mark_response(version, &mut response, started, server.env.clock.monotonic());
             }
             Ok(response)
         }

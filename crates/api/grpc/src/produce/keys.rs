@@ -59,6 +59,10 @@ impl Keys {
         self.tracked.entry(record.key).or_insert_with(|| Key { started: 0, route: record.route, held: VecDeque::new() })
     }
 
+    pub fn held_mut(&mut self) -> impl Iterator<Item = &mut QueuedRecord> {
+        self.tracked.values_mut().flat_map(|key| &mut key.held)
+    }
+
     /// The next held record that cannot overtake an earlier one of its key.
     pub fn release(&mut self) -> Option<QueuedRecord> {
         while let Some(name) = self.due.last() {

@@ -197,6 +197,14 @@ impl Sequencer {
         self.start_held();
     }
 
+    /// Gives no pending record another attempt. The calls in flight still get their own results.
+    pub fn stop_retries(&mut self) {
+        let lanes = self.lanes.values_mut();
+        let started =
+            lanes.flat_map(|lane| lane.queues.values_mut().flat_map(|queue| &mut queue.records).chain(&mut lane.call));
+        started.chain(self.keys.held_mut()).for_each(|record| record.deadline = Monotonic::ZERO);
+    }
+
     /// Acknowledges a failure. Once a key has none left, its new records are written again.
     ///
     /// # Errors

@@ -13,7 +13,7 @@ use crate::errors::CallError;
 use crate::streaming::{deadline_reached, draining, expired, while_open};
 use crate::wire;
 use anabranch_api::{ApiError, ErrorCode, Numbering, PutRecords, PutResult, StreamSelector, messages};
-use anabranch_http::transfer_grace;
+use anabranch_http::{Outage, transfer_grace};
 use anabranch_proto::latest::produce_request::Step;
 use anabranch_proto::latest::{ProduceBatch, ProduceOpen, ProduceRequest, ProduceResponse};
 use anabranch_runtime::Charge;
@@ -38,7 +38,8 @@ const REVOKED_GRACE: Duration = Duration::from_secs(1);
 /// Serves a Produce stream to its end. Dropping the future cancels its calls and leaves their outcome unknown.
 ///
 /// # Errors
-/// The final status after a protocol violation, the deletion of the data stream, a drain or the client's deadline.
+/// The final status after a protocol violation, the deletion of the data stream, an outage, a drain or the client's
+/// deadline.
 pub(crate) async fn run(
     call: Call,
     mut inbound: Streaming<ProduceRequest>,
@@ -67,6 +68,8 @@ pub(crate) async fn run(
         in_flight: FuturesUnordered::new(),
         is_reading: true,
         revoked,
+        outage: Outage::default(),
+        has_outage_failure: false,
         failures: call.bytes.open_charge(),
         call,
     };
@@ -138,8 +141,8 @@ impl From<CallError> for End {
     }
 }
 
-/// A lane, and the outcome of its call.
-type Settled = (GroupId, Result<Vec<PutResult>, ApiError>);
+/// A lane, and the start and the outcome of its call.
+type Settled = (GroupId, Monotonic, Result<Vec<PutResult>, ApiError>);
 
 struct Session {
     call: Call,
@@ -163,6 +166,9 @@ struct Session {
     failures: Charge,
     /// Resolves to the final status once the caller may no longer write. Without it, an idle stream would stay open.
     revoked: BoxFuture<'static, Status>,
+    outage: Outage,
+    /// Whether the client has got a failure of the present outage. Until then, its records keep their whole timeout.
+    has_outage_failure: bool,
 }
 
 impl Session {
@@ -180,6 +186,11 @@ impl Session {
         // Set while results wait for a client that does not read. It makes the request's bytes evictable.
         let mut client_wait = None;
         loop {
+            // A client changes its node only when a whole call fails.
+            if self.has_outage_failure && self.outage.has_lasted() && closing.is_none() {
+                self.sequencer.stop_retries();
+                closing = Some(self.close(self.call.request_timeout(), stores_nothing()));
+            }
             self.start_calls();
             self.call.bytes.set_writing(!self.sequencer.is_idle());
             // No credits are granted after reading has stopped.
@@ -206,7 +217,8 @@ impl Session {
                     Err(status) => return Err(End::Status(status)),
                 },
                 Some(()) = self.call.body.skip(), if closing.is_some() => {}
-                Some((lane, outcome)) = self.in_flight.next(), if !self.in_flight.is_empty() => {
+                Some((lane, started, outcome)) = self.in_flight.next(), if !self.in_flight.is_empty() => {
+                    self.follow_outage(started, &outcome);
                     self.settle(lane, outcome)?;
                 }
                 permit = responses.reserve(), if has_output => match permit {
@@ -366,10 +378,22 @@ impl Session {
                         Ok(outcome) => outcome.map(|outcomes| outcomes.results),
                         Err(_) => Err(ApiError::new(ErrorCode::InternalFailure, messages::INTERNAL_FAILURE)),
                     };
-                    (lane, outcome)
+                    (lane, now, outcome)
                 }
                 .boxed(),
             );
+        }
+    }
+
+    fn follow_outage(&mut self, started: Monotonic, outcome: &Result<Vec<PutResult>, ApiError>) {
+        let now = self.call.env.clock.monotonic();
+        let results = outcome.as_deref().unwrap_or_default();
+        let mut errors = results.iter().filter_map(|result| result.as_ref().err()).chain(outcome.as_ref().err());
+        if results.iter().any(Result::is_ok) {
+            self.outage.record_success(now);
+            self.has_outage_failure = false;
+        } else if errors.any(is_outage) {
+            self.outage.record_failure(started, now);
         }
     }
 
@@ -414,6 +438,7 @@ impl Session {
             let Some(RecordResult { number, batch, outcome }) = self.sequencer.next_result() else { break };
             // A failed record keeps its credit until it is acknowledged. That bounds the open failures.
             let refunds_record = !matches!(outcome, Outcome::Failed(_));
+            self.has_outage_failure |= matches!(&outcome, Outcome::Failed(failure) if is_outage(&failure.error));
             results.push(number, outcome);
             let finished = self.batches.complete_record(batch);
             self.credits.refund(u64::from(refunds_record), finished.map_or(0, |batch| batch.bytes));
@@ -439,6 +464,14 @@ fn check(entry: &anabranch_api::PutEntry, bytes_max: u64, distribution: RecordDi
         return Err(CallError::about("data", messages::record_too_large("data", bytes_max)));
     }
     Ok(())
+}
+
+fn is_outage(error: &ApiError) -> bool {
+    matches!(error.code, ErrorCode::InternalFailure | ErrorCode::ServiceUnavailable)
+}
+
+fn stores_nothing() -> Status {
+    Status::unavailable("This node cannot store the stream's records now; open the stream again on another node.")
 }
 
 fn invalid(error: &impl ToString) -> ApiError {

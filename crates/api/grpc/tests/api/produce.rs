@@ -579,6 +579,64 @@ async fn a_record_that_is_throttled_past_its_timeout_fails() {
     assert_eq!(harness.fake.count("PutRecords"), 7);
 }
 
+async fn with_record_timeout(harness: &Harness, seconds: i64) -> Producer {
+    let record_timeout = Some(prost_types::Duration { seconds, nanos: 0 });
+    let open = ProduceOpen { stream: orders(), record_timeout, ..Default::default() };
+    let mut producer = Producer::begin(harness.link().await, produce_request(Step::Open(open))).await;
+    producer.receive().await.expect("credits");
+    producer
+}
+
+fn no_leader() -> ApiError {
+    ApiError::new(ErrorCode::ServiceUnavailable, "no leader")
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_ends_the_stream_with_its_first_failure_and_all_other_results() {
+    for seconds in [5, 30] {
+        let harness = Harness::open();
+        remember(&harness.fake, |_, _| Err(no_leader()));
+        let mut producer = with_record_timeout(&harness, seconds).await;
+        let begun = harness.env.clock.monotonic();
+        producer.send(batch(1, &[(1, "a")])).await;
+        harness.env.sleep(Duration::from_secs(3)).await;
+        producer.send(batch(2, &[(2, "b")])).await;
+
+        assert_eq!(producer.results(2).await, results_of(&[(1, "ServiceUnavailable"), (2, "ServiceUnavailable")]));
+        assert_eq!(producer.end().await.code(), Code::Unavailable);
+        assert_eq!((harness.env.clock.monotonic() - begun).as_secs_f64().round() as i64, seconds);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_half_closed_stream_ends_as_unavailable_only_after_a_lasting_outage() {
+    for (error, seconds, code) in
+        [(no_leader(), 5, Code::Unavailable), (no_leader(), 1, Code::Ok), (throttled(100), 10, Code::Ok)]
+    {
+        let harness = Harness::open();
+        remember(&harness.fake, move |_, _| Err(error.clone()));
+        let mut producer = with_record_timeout(&harness, seconds).await;
+        producer.send(batch(1, &[(1, "a")])).await;
+        producer.sender = mpsc::channel(1).0;
+        assert_eq!(producer.end().await.code(), code, "{seconds} s");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stream_that_stores_some_records_outlasts_the_outage_of_others() {
+    let harness = Harness::open();
+    remember(&harness.fake, |key, _| if key == "down" { Err(no_leader()) } else { Ok(stored(1, 0)) });
+    let mut producer = with_record_timeout(&harness, 5).await;
+    producer.send(batch(1, &[(1, "down")])).await;
+    for number in 2..10 {
+        harness.env.sleep(Duration::from_secs(1)).await;
+        producer.send(batch(number, &[(number, "up")])).await;
+    }
+    assert_eq!(producer.results(9).await.iter().filter(|(_, outcome)| outcome == "stored").count(), 8);
+    producer.sender = mpsc::channel(1).0;
+    assert_eq!(producer.end().await.code(), Code::Ok);
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_record_that_breaks_a_rule_fails_alone_and_names_it() {
     let harness = Harness::open();

@@ -1,12 +1,16 @@
-//! Makes the client of an old connection, or of a stopping node, reconnect. Its load balancer then chooses a node again.
+//! Makes the client of an old or failing connection, or of a stopping node, reconnect. Its load balancer then chooses a
+//! node again.
 //!
 //! For age, the signal is sent only while the client waits for a response. Between two requests, it would race with the
 //! second.
 
 use super::activity::Activity;
+use crate::Outage;
 use anabranch_runtime::Random;
+use anabranch_types::Monotonic;
 use http::header::{CONNECTION, USER_AGENT};
-use http::{HeaderMap, HeaderValue, Request, Version};
+use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, Version};
+use parking_lot::Mutex;
 use std::sync::OnceLock;
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -29,6 +33,8 @@ pub(super) struct Lifetime {
     /// Set by the first request.
     tolerates_goaway: OnceLock<bool>,
     late_request: Notify,
+    outage: Mutex<Outage>,
+    lasting_outage: Notify,
 }
 
 impl Lifetime {
@@ -45,7 +51,15 @@ impl Lifetime {
 
     fn of_millis(millis: u64) -> Self {
         let ends_at = Instant::now() + Duration::from_millis(millis);
-        Lifetime { millis, ends_at, is_forced: false, tolerates_goaway: OnceLock::new(), late_request: Notify::new() }
+        Lifetime {
+            millis,
+            ends_at,
+            is_forced: false,
+            tolerates_goaway: OnceLock::new(),
+            late_request: Notify::new(),
+            outage: Mutex::default(),
+            lasting_outage: Notify::new(),
+        }
     }
 
     pub(super) fn begin_request<B>(&self, request: &Request<B>) {
@@ -58,16 +72,47 @@ impl Lifetime {
         }
     }
 
-    pub(super) fn mark_response(&self, version: Version, headers: &mut HeaderMap) {
+    /// `started` is the time of the response's request.
+    pub(super) fn mark_response<B>(
+        &self,
+        version: Version,
+        response: &mut Response<B>,
+        started: Monotonic,
+        now: Monotonic,
+    ) {
+        let should_move = self.follow_outage(response.status(), started, now);
         if version == Version::HTTP_2 {
-            headers.insert(LIFETIME_HEADER, self.millis.into());
-        } else if self.ends_at <= Instant::now() {
-            headers.insert(CONNECTION, HeaderValue::from_static("close"));
+            response.headers_mut().insert(LIFETIME_HEADER, self.millis.into());
+            if should_move && self.tolerates_goaway.get() == Some(&true) {
+                self.lasting_outage.notify_one();
+            }
+        } else if should_move || self.ends_at <= Instant::now() {
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
+    }
+
+    /// Returns whether the response is a failure in a lasting outage.
+    fn follow_outage(&self, status: StatusCode, started: Monotonic, now: Monotonic) -> bool {
+        let mut outage = self.outage.lock();
+        if status.is_success() {
+            outage.record_success(now);
+        } else if matches!(status, StatusCode::INTERNAL_SERVER_ERROR | StatusCode::SERVICE_UNAVAILABLE) {
+            outage.record_failure(started, now);
+            return outage.has_lasted();
+        }
+        false
     }
 
     /// Completes when GOAWAY is to be sent, which may be never.
     pub(super) async fn goaway_due(&self, activity: &Activity) {
+        tokio::select! {
+            biased;
+            () = self.lasting_outage.notified() => {}
+            () = self.aged(activity) => {}
+        }
+    }
+
+    async fn aged(&self, activity: &Activity) {
         let tolerates = || self.tolerates_goaway.get() == Some(&true);
         if !self.is_forced {
             sleep_until(self.ends_at).await;

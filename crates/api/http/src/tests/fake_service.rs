@@ -13,7 +13,8 @@ use serde_json::json;
 use std::sync::Arc;
 use tokio::sync::Notify;
 
-/// The operation `Block` waits for `release` and then fails. `Subscribe` streams without end. All others succeed at once.
+/// The operation `Block` waits for `release` and then fails. `Subscribe` streams without end. `Unavailable` and
+/// `Throttled` fail at once, and all others succeed at once.
 #[derive(Clone)]
 pub(super) struct FakeService {
     name: &'static str,
@@ -52,6 +53,12 @@ impl Service for FakeService {
                 self.entered.notify_one();
                 self.release.notified().await;
                 return self.error(StatusCode::BAD_REQUEST, "ResourceNotFoundException", "released");
+            }
+            if call.head.headers["x-amz-target"] == "Unavailable" {
+                return self.error(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", "no leader");
+            }
+            if call.head.headers["x-amz-target"] == "Throttled" {
+                return self.error(StatusCode::BAD_REQUEST, "ProvisionedThroughputExceededException", "slow down");
             }
             if call.head.headers["x-amz-target"] == "Subscribe" {
                 let events = stream::repeat_with(|| Ok(Frame::data(Bytes::from_static(&[b'.'; 1024]))));

@@ -42,6 +42,42 @@ async fn http1_closes_only_after_a_response_that_announces_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn http1_closes_after_five_seconds_of_internal_failures_without_a_success() {
+    let server = with_lifetime(&FakeService::named("kinesis"));
+    for (operations, closes) in [
+        (["Unavailable", "Throttled", "Unavailable"], true),
+        (["Unavailable", "ListStreams", "Unavailable"], false),
+        (["Unavailable", "Unavailable", "Throttled"], false),
+    ] {
+        let mut io = connect(&server);
+        let mut announced = Vec::new();
+        for operation in operations {
+            let request = format!("{}{{}}", head_of(&signed(operation, "{}"), 2, ""));
+            io.write_all(request.as_bytes()).await.expect("written");
+            announced.push(read_until(&mut io, "}").await.contains("connection: close"));
+            sleep(Duration::from_millis(2_500)).await;
+        }
+        assert_eq!(announced, [false, false, closes], "{operations:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn lasting_failures_bring_goaway_only_to_a_client_that_tolerates_it() {
+    let server = with_lifetime(&FakeService::named("kinesis"));
+    for (agent, gets_goaway) in [(TOLERANT_AGENT, true), ("aws-sdk-ruby3/3.211.0 ua/2.1", false)] {
+        let mut sender = connect_http2(&server).await;
+        for _ in 0..3 {
+            let mut request = signed("Unavailable", "{}");
+            *request.uri_mut() = "http://broker/".parse().expect("a URI");
+            request.headers_mut().insert("user-agent", agent.parse().expect("ASCII"));
+            assert_eq!(sender.send_request(request).await.expect("a response").status(), 503);
+            sleep(Duration::from_millis(2_500)).await;
+        }
+        assert_eq!(sender.is_closed(), gets_goaway, "{agent}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn goaway_comes_with_the_next_request_only_to_clients_that_are_known_to_tolerate_it() {
     let server = with_lifetime(&FakeService::named("kinesis"));
     let mut lifetimes = BTreeSet::new();
