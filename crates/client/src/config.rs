@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 /// Domains of AWS's service endpoints.
-const AWS_DOMAINS: [&str; 3] = [".amazonaws.com", ".amazonaws.com.cn", ".api.aws"];
+const AWS_DOMAINS: [&str; 4] = [".amazonaws.com", ".amazonaws.com.cn", ".amazonaws.eu", ".api.aws"];
 
 /// The settings of a [`Client`](crate::Client).
 #[derive(Debug, Clone)]
@@ -21,7 +21,7 @@ pub struct ClientConfig {
     pub ca_file: Option<PathBuf>,
     /// The name that the servers' certificates must have, instead of each endpoint's host.
     pub tls_server_name: Option<String>,
-    /// How long one attempt to connect may take. Default: 5 s.
+    /// How long one attempt to connect may take, once its host is resolved. Default: 5 s.
     pub connect_timeout: Duration,
     /// How long [`Client::call`](crate::Client::call) retries. Default: 15 s.
     pub retry_timeout: Duration,

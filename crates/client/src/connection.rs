@@ -1,5 +1,6 @@
 //! One HTTP/2 connection to one endpoint. It signs every call.
 
+mod lookup;
 mod socket;
 mod target;
 
@@ -67,7 +68,10 @@ impl Connection {
     pub(crate) async fn open(target: &Target, index: usize, config: &Arc<ClientConfig>) -> Result<Self, String> {
         let endpoint = target.endpoint(config);
         let probes = Arc::new(OnceLock::new());
-        let connecting = endpoint.connect_with_connector(Connector { probes: Arc::downgrade(&probes) });
+        let lookup = target.lookup.clone();
+        let resolved = Some(lookup.addresses().await?);
+        let connecting =
+            endpoint.connect_with_connector(Connector { probes: Arc::downgrade(&probes), lookup, resolved });
         let connected = tokio::time::timeout(config.connect_timeout, connecting).await;
         let connected = connected.map_err(|_| format!("no response in {:?}", config.connect_timeout))?;
         let channel = connected.map_err(|error| root_cause(&error))?;

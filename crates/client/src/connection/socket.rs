@@ -2,6 +2,7 @@
 //!
 //! A node shows life by sending bytes, or by accepting bytes that had to wait. Pings cause traffic on a quiet connection.
 
+use super::lookup::{Addresses, Lookup};
 use anabranch_proto::health::v1::HealthCheckRequest;
 use anabranch_proto::health::v1::health_client::HealthClient;
 use anabranch_runtime::{BUFFER_DRAIN_MAX, SilencePolicy, Watched};
@@ -30,6 +31,9 @@ const SLOW_WRITE: Duration = Duration::from_millis(500);
 
 pub(super) struct Connector {
     pub probes: Weak<OnceLock<Channel>>,
+    pub lookup: Lookup,
+    /// For the first socket. A channel that reconnects by itself resolves the host again.
+    pub resolved: Option<Addresses>,
 }
 
 impl Service<Uri> for Connector {
@@ -42,11 +46,17 @@ impl Service<Uri> for Connector {
     }
 
     fn call(&mut self, uri: Uri) -> Self::Future {
-        let mut tcp = HttpConnector::new();
-        tcp.enforce_http(false);
-        tcp.set_nodelay(true);
         let probes = Weak::clone(&self.probes);
+        let lookup = self.lookup.clone();
+        let resolved = self.resolved.take();
         Box::pin(async move {
+            let addresses = match resolved {
+                Some(addresses) => addresses,
+                None => lookup.addresses().await?,
+            };
+            let mut tcp = HttpConnector::new_with_resolver(addresses);
+            tcp.enforce_http(false);
+            tcp.set_nodelay(true);
             let stream = tcp.call(uri).await?.into_inner();
             // Otherwise the kernel accepts megabytes at once, and hides their progress. Some sandboxes lack the option.
             #[cfg(target_os = "linux")]

@@ -1,5 +1,6 @@
 //! An endpoint with its HTTP/2 and TLS settings.
 
+use super::lookup::Lookup;
 use super::socket::PING_INTERVAL;
 use crate::error::root_cause;
 use crate::{ClientConfig, Error, ErrorKind};
@@ -22,20 +23,22 @@ pub(crate) struct Target {
     endpoint: Endpoint,
     /// The text of the CA file that `endpoint` trusts.
     authorities: Option<String>,
+    pub(super) lookup: Lookup,
 }
 
 impl Target {
     pub fn new(url: &str, config: &ClientConfig) -> Result<Self, Error> {
         let plain = endpoint(url, config)?;
+        let lookup = Lookup::new(plain.uri().host().unwrap_or_default());
         if plain.uri().scheme_str() == Some("http") {
-            return Ok(Target { endpoint: plain, authorities: None });
+            return Ok(Target { endpoint: plain, authorities: None, lookup });
         }
 
         let authorities = config.ca_file.as_deref().map(read_authorities).transpose()?;
         let endpoint = with_tls(plain, authorities.as_deref(), config).map_err(|error| {
             Error::new(ErrorKind::Config, format!("cannot set up TLS for {url}: {}", root_cause(&error)))
         })?;
-        Ok(Target { endpoint, authorities })
+        Ok(Target { endpoint, authorities, lookup })
     }
 
     /// Trusts the present CA file, or the first one while the present one is invalid.
