@@ -2,6 +2,7 @@
 
 mod batcher;
 mod driver;
+mod failures;
 mod lane;
 mod progress;
 #[cfg(test)]
@@ -15,6 +16,8 @@ use anabranch_types::limits::RECORD_BYTES_MAX;
 use batcher::Identity;
 use bytes::Bytes;
 use driver::{Command, Waiter};
+use failures::Flush;
+use std::ops::RangeInclusive;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -173,7 +176,7 @@ fn stopped() -> Error {
 ///
 /// Records with the same partition key are written in the order of their `put` calls, also across retries and
 /// reshards. A retry stores its record once, within the cluster's deduplication window. A record that fails does not
-/// stop later ones. A stream with `AUTO` record distribution keeps no order.
+/// stop later ones, and is logged. A stream with `AUTO` record distribution keeps no order.
 ///
 /// ```
 /// # #[tokio::main(flavor = "current_thread")]
@@ -241,11 +244,34 @@ impl Producer {
     }
 
     /// Sends the buffered records at once, and waits until every record put before this call has its result.
+    ///
+    /// It does not show whether they were stored. [`Producer::try_flush`] does.
     pub async fn flush(&self) {
-        let (done, flushed) = oneshot::channel();
-        if self.commands.send(Command::Flush(done)).await.is_ok() {
-            let _ = flushed.await;
-        }
+        let _ = self.flush_as(false).await;
+    }
+
+    /// As [`Producer::flush`], with a result. If it is cancelled, the next call reports its failure.
+    ///
+    /// # Errors
+    /// The first failure since the last `try_flush`, or else that of a record that this call has waited for. If tasks
+    /// share the producer, another task's call can take an earlier failure, so only a [`Receipt`] is exact for them.
+    pub async fn try_flush(&self) -> Result<(), Error> {
+        self.flush_as(true).await
+    }
+
+    async fn flush_as(&self, is_checked: bool) -> Result<(), Error> {
+        let (done, result) = oneshot::channel();
+        self.commands.send(Command::Flush(Flush { done, is_checked })).await.map_err(|_| stopped())?;
+        result.await.map_err(|_| stopped())?
+    }
+
+    /// The explicit hash keys around `hash_key` among which the records of one partition key and shard keep their order.
+    #[doc(hidden)]
+    pub fn ordered_range(hash_key: u128) -> RangeInclusive<u128> {
+        let starts = || batcher::plain_lanes().map(|start| start.0);
+        let start = starts().filter(|start| *start <= hash_key).last().unwrap_or(0);
+        let end = starts().find(|next| *next > hash_key).map_or(u128::MAX, |next| next - 1);
+        start..=end
     }
 
     /// A snapshot of the counters.

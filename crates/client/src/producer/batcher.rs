@@ -10,6 +10,7 @@
 //! An aggregate counts only if its shard covers all its keys (see `aggregation`). If that shard is unknown, the round
 //! waits for a new list of shards. The lanes follow the new list once no entry is unfinished.
 
+use super::failures::Failure;
 use super::lane::{Lane, Outcome, Pending, Round};
 use super::progress::{ShardProgress, throttling_shard};
 use super::{ProducerConfig, ProducerMetrics, Retry, Stored, UserRecord, Writer};
@@ -32,6 +33,11 @@ const PLAIN_LANES: u128 = 16;
 const PAUSE: Duration = Duration::from_millis(50);
 /// The code with which the server rejects a number that its writer has settled.
 const NUMBER_SETTLED: &str = "NumberSettledException";
+
+/// The first hash key of each lane without aggregation.
+pub(super) fn plain_lanes() -> impl Iterator<Item = HashKey> {
+    (0..PLAIN_LANES).map(|at| HashKey(u128::MAX / PLAIN_LANES * at))
+}
 
 /// What the server recognises a resent entry by.
 pub(super) struct Identity {
@@ -104,16 +110,18 @@ pub(super) struct Batcher<T> {
     stored_at: Monotonic,
     progress: ShardProgress,
     pub results: Vec<(T, Result<Stored, Error>)>,
+    /// The errors among `results`.
+    pub failures: Vec<Failure>,
     pub metrics: ProducerMetrics,
 }
 
 impl<T> Batcher<T> {
     pub fn new(mut config: ProducerConfig) -> Self {
         config.max_aggregate_bytes = config.max_aggregate_bytes.min(RECORD_BYTES_DEFAULT as usize);
-        let lanes = if config.aggregate { 1 } else { PLAIN_LANES };
+        let lanes = if config.aggregate { 1 } else { usize::MAX };
         Batcher {
             config,
-            lanes: (0..lanes).map(|at| Lane::new(HashKey(u128::MAX / lanes * at))).collect(),
+            lanes: plain_lanes().take(lanes).map(Lane::new).collect(),
             next_lanes: None,
             shards: HashMap::new(),
             rounds: BTreeMap::new(),
@@ -126,6 +134,7 @@ impl<T> Batcher<T> {
             stored_at: Monotonic::ZERO,
             progress: ShardProgress::default(),
             results: Vec::new(),
+            failures: Vec::new(),
             metrics: ProducerMetrics::default(),
         }
     }
@@ -379,11 +388,12 @@ impl<T> Batcher<T> {
 
     fn finish(&mut self, pending: Pending<T>, result: Result<Stored, Error>) {
         self.metrics.records_pending -= 1;
-        if result.is_ok() {
+        if let Err(error) = &result {
+            self.metrics.records_failed += 1;
+            self.failures.push((pending.id, error.clone()));
+        } else {
             self.metrics.records_stored += 1;
             self.metrics.bytes_stored += pending.record.bytes() as u64;
-        } else {
-            self.metrics.records_failed += 1;
         }
         self.results.push((pending.waiter, result));
     }
@@ -490,7 +500,7 @@ impl<T> Batcher<T> {
                 let lane = &mut self.lanes[index];
                 records.extend(std::iter::from_fn(|| lane.pop()).take(count));
                 if self.config.aggregate && !lane.waiting.is_empty() {
-                    earlier.extend(records[at..].iter().map(|pending| (pending.hash, count > 1)));
+                    earlier.extend(records[at..].iter().flat_map(Pending::keys).map(|key| (key, count > 1)));
                 }
             }
             let count = records.len() - at;
@@ -524,12 +534,16 @@ impl<T> Batcher<T> {
         let Some(first) = waiting.front() else { return 0 };
         let (credit, size_max) = (usize::try_from(self.credits.bytes).unwrap_or(0), self.config.max_aggregate_bytes);
         if self.config.aggregate {
+            let sent_as = |pending: &Pending<T>| match earlier.is_empty() {
+                true => None,
+                false => pending.keys().filter_map(|key| earlier.get(&key)).max(),
+            };
             let mut bytes = ENVELOPE_BYTES;
             let fits = |pending: &&Pending<T>| {
                 bytes += part_bytes(&pending.record);
-                bytes <= size_max.min(credit) && pending.can_aggregate() && !earlier.contains_key(&pending.hash)
+                bytes <= size_max.min(credit) && pending.can_aggregate() && sent_as(pending).is_none()
             };
-            match (waiting.iter().take_while(fits).count(), earlier.get(&first.hash)) {
+            match (waiting.iter().take_while(fits).count(), sent_as(first)) {
                 (count @ 2.., _) => return count,
                 (_, Some(true)) => return 0,
                 // A small record waits for the next round, where it can be aggregated.

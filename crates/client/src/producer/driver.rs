@@ -4,6 +4,7 @@
 //! one round in flight, so no record can overtake another, and none is sent again.
 
 use super::batcher::{Batcher, Identity};
+use super::failures::{FailureLog, Flush, Flushes};
 use super::{ProducerConfig, ProducerMetrics, QUEUE_LENGTH, Retry, Stored, UserRecord};
 use crate::client::Pauses;
 use crate::connection::MESSAGE_BYTES_MAX;
@@ -18,7 +19,6 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt, TryFutureExt, TryStreamExt};
-use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
@@ -37,7 +37,7 @@ const MOVE_PAUSE: Duration = Duration::from_secs(10);
 
 pub(super) enum Command {
     Put(UserRecord, Option<Identity>, Waiter),
-    Flush(oneshot::Sender<()>),
+    Flush(Flush),
 }
 
 pub(super) struct Waiter {
@@ -73,6 +73,7 @@ impl Move {
 }
 
 struct Driver {
+    inbox: mpsc::Receiver<Command>,
     client: Client,
     config: ProducerConfig,
     /// The same on every call, so that the server recognises a resend.
@@ -88,16 +89,19 @@ struct Driver {
     /// The pauses before the next call and the next listing. `None` before a first attempt.
     call_pauses: Option<Pauses>,
     listing_pauses: Option<Pauses>,
-    flushes: VecDeque<(u64, oneshot::Sender<()>)>,
+    flushes: Flushes,
+    log: FailureLog,
 }
 
-pub(super) async fn run(
+/// The driver exists before its first poll, so that it also reports the records of a task that never runs.
+pub(super) fn run(
     client: Client,
     config: ProducerConfig,
-    mut inbox: mpsc::Receiver<Command>,
+    inbox: mpsc::Receiver<Command>,
     metrics: watch::Sender<ProducerMetrics>,
-) {
-    let mut driver = Driver {
+) -> impl Future<Output = ()> {
+    let driver = Driver {
+        inbox,
         client,
         writer_id: Bytes::copy_from_slice(&OsRandom.u128().to_be_bytes()),
         stream_uid: None,
@@ -110,13 +114,19 @@ pub(super) async fn run(
         listing: None,
         call_pauses: None,
         listing_pauses: None,
-        flushes: VecDeque::new(),
+        flushes: Flushes::default(),
+        log: FailureLog::default(),
     };
+    drive(driver, metrics)
+}
+
+async fn drive(mut driver: Driver, metrics: watch::Sender<ProducerMetrics>) {
     let (mut commands, mut is_open) = (Vec::new(), true);
     while is_open || driver.batcher.metrics.records_pending > 0 {
-        let wait = driver.batcher.wakes_at().map(|at| at.saturating_sub(driver.now()).min(SLEEP_MAX));
+        let wakes_at = driver.batcher.wakes_at().into_iter().chain(driver.log.due_at()).min();
+        let wait = wakes_at.map(|at| at.saturating_sub(driver.now()).min(SLEEP_MAX));
         tokio::select! {
-            count = inbox.recv_many(&mut commands, QUEUE_LENGTH), if is_open => {
+            count = driver.inbox.recv_many(&mut commands, QUEUE_LENGTH), if is_open => {
                 is_open = count > 0;
                 driver.accept(commands.drain(..));
                 if !is_open {
@@ -135,6 +145,20 @@ pub(super) async fn run(
     }
 }
 
+/// The task ends with its last record, or is dropped with its runtime.
+impl Drop for Driver {
+    fn drop(&mut self) {
+        let stream = &self.config.stream;
+        self.log.write_if_due(stream, Monotonic::MAX);
+        let commands = std::iter::from_fn(|| self.inbox.try_recv().ok());
+        let unread = commands.filter(|command| matches!(command, Command::Put(..))).count();
+        let records = self.batcher.metrics.records_pending + unread as u64;
+        if records > 0 {
+            tracing::warn!(stream, records, "records have no result, and their producer has stopped");
+        }
+    }
+}
+
 impl Driver {
     fn now(&self) -> Monotonic {
         Monotonic::ZERO + self.started.elapsed()
@@ -145,10 +169,7 @@ impl Driver {
         for command in commands {
             match command {
                 Command::Put(record, identity, waiter) => self.batcher.push(record, identity, waiter, now),
-                Command::Flush(done) => {
-                    self.flushes.retain(|(_, earlier)| !earlier.is_closed());
-                    self.flushes.push_back((self.batcher.flush(), done));
-                }
+                Command::Flush(flush) => self.flushes.begin(flush, self.batcher.flush()),
             }
         }
     }
@@ -309,12 +330,15 @@ impl Driver {
     }
 
     fn deliver(&mut self) {
-        // A caller may have dropped its receipt or cancelled its flush.
+        let failures = std::mem::take(&mut self.batcher.failures);
+        self.flushes.record(&failures);
+        self.log.record(&failures);
+        self.log.write_if_due(&self.config.stream, self.now());
+
+        // A caller may have dropped its receipt.
         for (waiter, result) in self.batcher.results.drain(..) {
             let _ = waiter.result.send(result);
         }
-        while let Some((_, done)) = self.flushes.pop_front_if(|(mark, _)| self.batcher.is_flushed(*mark)) {
-            let _ = done.send(());
-        }
+        self.flushes.complete(|mark| self.batcher.is_flushed(mark));
     }
 }

@@ -3,7 +3,7 @@
 use super::batcher::Identity;
 use super::{Retry, UserRecord};
 use crate::Error;
-use crate::aggregation::part_bytes;
+use crate::aggregation::{hash_key, part_bytes};
 use anabranch_types::{HashKey, Monotonic};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -31,6 +31,12 @@ impl<T> Pending<T> {
     /// An aggregate has one identity, and consumers need the key of each of its parts.
     pub fn can_aggregate(&self) -> bool {
         self.identity.is_none() && !self.record.partition_key.is_empty()
+    }
+
+    /// The record stays behind the earlier ones with its hash key, and those with its partition key.
+    pub fn keys(&self) -> impl Iterator<Item = HashKey> + use<T> {
+        let of_partition_key = self.record.explicit_hash_key.map(|_| hash_key(&self.record.partition_key));
+        std::iter::once(self.hash).chain(of_partition_key)
     }
 
     /// From when a resend could store the record twice. A longer retry time is the caller's choice of that risk.

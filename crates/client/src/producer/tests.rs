@@ -250,6 +250,21 @@ fn records_wait_for_the_buffer_time_unless_they_are_flushed() {
 }
 
 #[test]
+fn a_partition_key_is_in_one_aggregate_of_a_round_even_if_its_hash_keys_differ() {
+    let mut server = Server::default();
+    server.reshard(1);
+    let config = ProducerConfig { aggregate: true, max_aggregate_bytes: 2_500, ..ProducerConfig::new("s") };
+    let mut batcher = Batcher::new(config);
+    batcher.set_shards(server.listing());
+    batcher.receive(grant());
+    for number in 0..8 {
+        let record = UserRecord { explicit_hash_key: Some(number.into()), ..user_record(number, 1, 400) };
+        batcher.push(record, None, number, Monotonic::ZERO);
+    }
+    assert_eq!(take_count(&mut batcher, 20), 1);
+}
+
+#[test]
 fn an_invalid_record_fails_alone() {
     let ((mut batcher, mut server), now) = (two_records(), Monotonic::from_secs(1));
     for fault in [Some("ValidationException"), None] {
