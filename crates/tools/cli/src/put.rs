@@ -83,11 +83,12 @@ enum Keys {
     Own,
     /// That key, or none. Only for a stream with `AUTO` record distribution.
     Optional,
-    InTurn(Turns),
+    /// None yet. [`Turns`] sets it when the line is written.
+    InTurn,
 }
 
 impl Keys {
-    fn record(&mut self, own_key: Option<String>, line: Vec<u8>) -> anyhow::Result<UserRecord> {
+    fn record(&self, own_key: Option<String>, line: Vec<u8>) -> anyhow::Result<UserRecord> {
         Ok(match self {
             Keys::Fixed(key) => UserRecord::new(key.clone(), line),
             Keys::Field(field) => UserRecord::new(field_of(&line, field)?, line),
@@ -96,7 +97,7 @@ impl Keys {
                 line,
             ),
             Keys::Optional => UserRecord::new(own_key.unwrap_or_default(), line),
-            Keys::InTurn(turns) => turns.record(line),
+            Keys::InTurn => UserRecord::new(String::new(), line),
         })
     }
 }
@@ -254,20 +255,24 @@ pub(crate) async fn run(args: PutArgs) -> anyhow::Result<()> {
     let aggregate = aggregate && can_aggregate(&client, &stream).await?;
     let has_one_key = key.is_some() && (aggregate || !is_auto);
     let options = pace::Options { stream: &stream, is_aggregated: aggregate, has_one_key };
+    let mut in_turn = None;
     let keys = match key.map(Keys::Fixed).or(key_field.map(Keys::Field)) {
         Some(keys) => keys,
         // Only records with keys can be aggregated.
         None if is_auto && (format == Format::Json || !aggregate) => Keys::Optional,
         None if format == Format::Json => Keys::Own,
         None => match if_allowed(client.list_shards(&stream).await)? {
-            Some(shards) => Keys::InTurn(Turns::new(&shards)?),
+            Some(shards) => {
+                in_turn = Some(Turns::new(&shards)?);
+                Keys::InTurn
+            }
             None => {
                 note("all records get the same key. To spread them, allow kinesis:ListShards or use --key-field");
                 Keys::Fixed("0".to_owned())
             }
         },
     };
-    let turns = if let Keys::InTurn(turns) = &keys { Some(turns.clone()) } else { None };
+    let (turns, reshards) = in_turn.unzip();
     let bar = match size {
         _ if io::stdin().is_terminal() && files.iter().any(|path| is_stdin(path)) => {
             let unit = if format == Format::File { "the record" } else { "one record per line" };
@@ -293,13 +298,13 @@ pub(crate) async fn run(args: PutArgs) -> anyhow::Result<()> {
     let producer = Producer::new(&client, config);
     let watching = async {
         let following =
-            OptionFuture::from(turns.as_ref().map(|turns| turns.follow_reshards(&client, &stream, &producer)));
+            OptionFuture::from(reshards.as_ref().map(|reshards| reshards.follow(&client, &stream, &producer)));
         tokio::join!(pace::report_throttling(&client, &producer, &bar, options), following);
         std::future::pending().await
     };
     let mut failures = Failures::default();
     let result = tokio::select! {
-        result = write(&producer, lines, &bar, &mut failures) => result,
+        result = write(&producer, lines, turns, &bar, &mut failures) => result,
         never = watching => never,
     };
     bar.finish_and_clear();
@@ -339,6 +344,7 @@ impl fmt::Display for Failures {
 async fn write(
     producer: &Producer,
     mut lines: mpsc::Receiver<Line>,
+    mut turns: Option<Turns>,
     bar: &ProgressBar,
     failures: &mut Failures,
 ) -> anyhow::Result<()> {
@@ -349,8 +355,11 @@ async fn write(
         let (issued, mut last) = (issued, None);
         let all = async {
             while let Some(line) = lines.recv().await {
-                let (place, record, _memory) = line?;
+                let (place, mut record, _memory) = line?;
                 drop(space.wait_for(Backlog::has_space).await?);
+                if let Some(turns) = &mut turns {
+                    turns.set_keys(&mut record, producer).await;
+                }
                 let (slot, cost) = (issued.reserve().await?, pace::cost(&record.data));
                 backlog.send_modify(|backlog| backlog.add(cost));
                 slot.send((place.clone(), cost, producer.put(record).await.with_context(|| place.to_string())?));

@@ -1,40 +1,92 @@
-//! The keys of a `put` without a key option: one for each open shard, also after a reshard.
+//! The keys of a `put` without a key option.
+//!
+//! Each open shard has one partition key, which keeps its lines in order. Its hash key changes a few times a second,
+//! because a stream takes a constant one for a hot key, and does not split its shard. It cannot change with each line:
+//! a node writes a partition key under another hash key only after its earlier records.
 
+use super::pace::cost;
 use crate::stream::{middle, range};
 use anabranch_client::proto::Shard;
 use anabranch_client::{Client, Producer, UserRecord};
-use std::collections::BTreeMap;
-use std::time::Duration;
+use std::ops::RangeInclusive;
+use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
+/// The least cost that is sent under one hash key: a tenth of a second at a shard's default limits.
+const RUN_COST_MIN: usize = 100;
+/// A faster shard gets this many hash keys in one to two periods.
+const RUNS: usize = 6;
+const PERIOD: Duration = Duration::from_secs(1);
+/// 2^16 divided by the golden ratio. Any few consecutive multiples are spread evenly.
+const STEP: u16 = 40_503;
 
-/// A hash key, and the number that is its partition key.
-type Key = (u128, usize);
+/// The hash keys that the lines of each open shard may have.
+type Windows = Vec<RangeInclusive<u128>>;
 
 /// Sends records to the shards in turn.
-#[derive(Clone)]
 pub(super) struct Turns {
-    keys: watch::Sender<Vec<Key>>,
+    listed: watch::Receiver<Windows>,
+    windows: Windows,
     next: usize,
+    /// The place of the present hash keys in their windows, out of 2^16.
+    place: u16,
+    /// The cost of the lines with those keys.
+    run: usize,
+    /// The cost of the lines of the previous period, and of the current one.
+    sent: [usize; 2],
+    period_start: Instant,
 }
 
+/// Lists the shards for [`Turns`].
+pub(super) struct Reshards(watch::Sender<Windows>);
+
 impl Turns {
-    pub fn new(shards: &[Shard]) -> anyhow::Result<Self> {
-        let keys = keys_for(shards, &[])?;
-        Ok(Turns { keys: watch::Sender::new(keys), next: 0 })
+    pub fn new(shards: &[Shard]) -> anyhow::Result<(Self, Reshards)> {
+        let windows = windows_of(shards)?;
+        let (sender, listed) = watch::channel(windows.clone());
+        let turns = Turns { listed, windows, next: 0, place: 0, run: 0, sent: [0; 2], period_start: Instant::now() };
+        Ok((turns, Reshards(sender)))
     }
 
-    pub fn record(&mut self, data: Vec<u8>) -> UserRecord {
-        let keys = self.keys.borrow();
-        let at = self.next % keys.len();
+    /// After a reshard, it first flushes `producer`. Otherwise a shard's new key could overtake its old one.
+    pub async fn set_keys(&mut self, record: &mut UserRecord, producer: &Producer) {
+        if self.listed.has_changed().unwrap_or(false) {
+            producer.flush().await;
+            self.windows = self.listed.borrow_and_update().clone();
+        }
+        self.take_turn(record);
+    }
+
+    fn take_turn(&mut self, record: &mut UserRecord) {
+        self.count(cost(&record.data));
+        let at = self.next % self.windows.len();
         self.next = at + 1;
-        let (hash_key, number) = keys[at];
-        UserRecord { explicit_hash_key: Some(hash_key), ..UserRecord::new(number.to_string(), data) }
+
+        let window = &self.windows[at];
+        let hash_key = window.start() + ((window.end() - window.start()) >> 16) * u128::from(self.place);
+        record.explicit_hash_key = Some(hash_key);
+        record.partition_key = at.to_string();
     }
 
-    /// Updates the keys of all clones while `producer` writes. It never returns.
-    pub async fn follow_reshards(&self, client: &Client, stream: &str, producer: &Producer) {
+    fn count(&mut self, cost: usize) {
+        let run_max = (RUN_COST_MIN * self.windows.len()).max((self.sent[0] + self.sent[1]) / RUNS);
+        if self.run >= run_max {
+            self.place = self.place.wrapping_add(STEP);
+            self.run = 0;
+        }
+        if self.period_start.elapsed() >= PERIOD {
+            self.sent = [self.sent[1], 0];
+            self.period_start = Instant::now();
+        }
+        self.run += cost;
+        self.sent[1] += cost;
+    }
+}
+
+impl Reshards {
+    /// Runs while `producer` writes. It never returns.
+    pub async fn follow(&self, client: &Client, stream: &str, producer: &Producer) {
         let mut stored = 0;
         loop {
             tokio::time::sleep(REFRESH_INTERVAL).await;
@@ -44,51 +96,52 @@ impl Turns {
             }
             // After a failure the old keys still work.
             let Ok(shards) = client.list_shards(stream).await else { continue };
-            let keys = keys_for(&shards, &self.keys.borrow());
-            if let Ok(keys) = keys {
-                self.keys.send_replace(keys);
+            let Ok(windows) = windows_of(&shards) else { continue };
+            if *self.0.borrow() != windows {
+                self.0.send_replace(windows);
             }
         }
     }
 }
 
-/// A shard keeps one of the `old` keys in its range, because only lines of the same key stay in order.
-fn keys_for(shards: &[Shard], old: &[Key]) -> anyhow::Result<Vec<Key>> {
-    let by_hash_key: BTreeMap<u128, usize> = old.iter().copied().collect();
-    let mut unused = by_hash_key.values().max().map_or(0, |number| number + 1);
-    let mut keys = Vec::new();
+fn windows_of(shards: &[Shard]) -> anyhow::Result<Windows> {
+    let mut windows = Vec::new();
     for shard in shards.iter().filter(|shard| shard.ending_sequence_number.is_none()) {
         let (start, end) = range(shard)?;
-        if let Some((hash_key, number)) = by_hash_key.range(start..=end).next() {
-            keys.push((*hash_key, *number));
-        } else {
-            keys.push((middle(shard)?, unused));
-            unused += 1;
-        }
+        let ordered = Producer::ordered_range(middle(shard)?);
+        windows.push(start.max(*ordered.start())..=end.min(*ordered.end()));
     }
-    anyhow::ensure!(!keys.is_empty(), "the stream has no open shard");
-    Ok(keys)
+    anyhow::ensure!(!windows.is_empty(), "the stream has no open shard");
+    Ok(windows)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use anabranch_client::proto::HashKeyRange;
-
-    fn keys(ranges: &[(u128, u128)], old: &[Key]) -> Vec<Key> {
-        let shard = |(start, end): &(u128, u128)| Shard {
-            hash_key_range: Some(HashKeyRange { start: start.to_string(), end: end.to_string() }),
-            ..Default::default()
-        };
-        keys_for(&ranges.iter().map(shard).collect::<Vec<_>>(), old).expect("open shards")
-    }
+    use std::collections::HashMap;
 
     #[test]
-    fn a_reshard_changes_only_the_keys_that_it_must() {
-        let first = keys(&[(0, 99), (100, 199)], &[]);
-        assert_eq!(first, [(50, 0), (150, 1)]);
-        let split = keys(&[(100, 199), (0, 19), (20, 99)], &first);
-        assert_eq!(split, [(150, 1), (10, 2), (50, 0)]);
-        assert_eq!(keys(&[(0, 19), (20, 199)], &split), [(10, 2), (50, 0)]);
+    fn a_shard_has_one_partition_key_and_runs_of_hash_keys_that_keep_their_order() {
+        let ranges = [(0, 0), (1, 1 << 100), ((1 << 100) + 1, u128::MAX)];
+        let shards = ranges.map(|(start, end): (u128, u128)| Shard {
+            hash_key_range: Some(HashKeyRange { start: start.to_string(), end: end.to_string() }),
+            ..Default::default()
+        });
+        let (mut turns, _) = Turns::new(&shards).expect("open shards");
+        let mut by_key = HashMap::<String, Vec<u128>>::new();
+        for _ in 0..15_000 {
+            let mut record = UserRecord::new("", "line");
+            turns.take_turn(&mut record);
+            by_key.entry(record.partition_key).or_default().extend(record.explicit_hash_key);
+        }
+
+        for (at, (start, end)) in ranges.into_iter().enumerate() {
+            let hash_keys = &by_key[&at.to_string()];
+            let ordered = Producer::ordered_range(hash_keys[0]);
+            assert!(hash_keys.iter().all(|key| (start..=end).contains(key) && ordered.contains(key)));
+            let runs = hash_keys.chunk_by(|one, other| one == other).count();
+            assert!(start == end || (15..=50).contains(&runs), "{runs} runs");
+        }
     }
 }
