@@ -121,6 +121,8 @@ source_profile = my app
 [profile sso]
 sso_session = company
 [sso-session company]
+[profile console]
+login_session = {IAM}:user/alice
 [profile failing]
 credential_process = false hidden
 [profile chatty]
@@ -142,6 +144,7 @@ source_profile = a
         ("failing", 1, "exit status: 1"),
         ("chatty", 1, "not JSON"),
         ("sso", 2, "aws configure export-credentials --profile sso"),
+        ("console", 2, "aws configure export-credentials --profile console"),
         ("company", 2, "has no [profile company]"),
         ("a", 2, "a loop"),
     ]:

@@ -10,7 +10,7 @@ use std::io::{BufReader, ErrorKind};
 use std::path::PathBuf;
 use std::time::Duration;
 
-const MORE_KEYS: [&str; 12] = [
+const MORE_KEYS: [&str; 13] = [
     "credential_process",
     "source_profile",
     "credential_source",
@@ -19,6 +19,7 @@ const MORE_KEYS: [&str; 12] = [
     "role_session_name",
     "duration_seconds",
     "mfa_serial",
+    "login_session",
     "sso_session",
     "sso_start_url",
     "region",
@@ -147,6 +148,8 @@ impl<'a> Section<'a> {
                 .ok_or_else(|| self.invalid("credential_process lacks a closing quote"))
         } else if self.get("sso_session").or(self.get("sso_start_url")).is_some() {
             Err(self.needs_aws_cli("SSO"))
+        } else if self.get("login_session").is_some() {
+            Err(self.needs_aws_cli("login_session"))
         } else {
             Err(self.invalid("it has no aws_access_key_id, credential_process or role_arn; add one"))
         }
