@@ -15,7 +15,8 @@ use http::{HeaderMap, HeaderValue, Response, Uri};
 use rustls::pki_types::ServerName;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::HashSet;
 use std::time::{Duration, Instant, SystemTime};
 
 /// 10 MiB of data in base64, and the other members of 10,000 records.
@@ -56,8 +57,9 @@ impl EndpointConfig {
     /// The region in the host name, if that is one of Kinesis at AWS.
     pub fn aws_region(&self) -> Option<String> {
         let host = self.client.endpoints.first()?.parse::<Uri>().ok()?.host()?.to_lowercase();
-        let domains = [".vpce.amazonaws.com", ".amazonaws.com", ".amazonaws.com.cn", ".api.aws"];
-        let mut labels = domains.iter().find_map(|domain| host.strip_suffix(domain))?.rsplit('.');
+        let domains = [".amazonaws.com", ".amazonaws.com.cn", ".amazonaws.eu", ".api.aws"];
+        let prefix = domains.iter().find_map(|domain| host.strip_suffix(domain))?;
+        let mut labels = prefix.strip_suffix(".vpce").unwrap_or(prefix).rsplit('.');
         let region = labels.next()?;
         labels.next()?.starts_with("kinesis").then(|| region.to_owned())
     }
@@ -69,7 +71,12 @@ impl EndpointConfig {
     /// AWS has a host for each service, where a node serves all of them.
     fn aws_url(&self, service: &str) -> Option<String> {
         let region = self.aws_region()?;
-        Some(format!("https://{service}.{region}.amazonaws.com{}", if region.starts_with("cn-") { ".cn" } else { "" }))
+        let domain = match region.split('-').next() {
+            Some("cn") => "amazonaws.com.cn",
+            Some("eusc") => "amazonaws.eu",
+            _ => "amazonaws.com",
+        };
+        Some(format!("https://{service}.{region}.{domain}"))
     }
 }
 
@@ -83,6 +90,8 @@ pub struct Endpoint {
     pub(crate) has_succeeded: Cell<bool>,
     pub(crate) is_anabranch: Cell<bool>,
     pub(crate) warned: Cell<Option<Instant>>,
+    /// The operations that have succeeded.
+    permitted: RefCell<HashSet<String>>,
     urls: Vec<Uri>,
     current: Cell<usize>,
     skew_ms: Cell<i64>,
@@ -102,6 +111,7 @@ impl Endpoint {
             has_succeeded: Cell::new(false),
             is_anabranch: Cell::new(false),
             warned: Cell::new(None),
+            permitted: RefCell::default(),
             urls,
             current: Cell::new(0),
             skew_ms: Cell::new(0),
@@ -190,6 +200,12 @@ impl Endpoint {
         error
     }
 
+    /// A following mirror outlasts the loss of a permission. One that it has never had is a mistake in its setup.
+    fn awaits_permission(&self, operation: &str, error: &CallError) -> bool {
+        let is_following = self.config.retry_time == Duration::MAX;
+        is_following && error.code == "AccessDeniedException" && self.permitted.borrow().contains(operation)
+    }
+
     async fn exchange(
         &self,
         operation: &str,
@@ -208,7 +224,14 @@ impl Endpoint {
         let (head, body) = response.map_err(CallError::lost)?.into_parts();
         self.has_responded.set(true);
         if !head.status.is_success() {
-            return Err(CallError::of_response(head.status.as_u16(), &read_body(body).await?));
+            let mut error = CallError::of_response(head.status.as_u16(), &read_body(body).await?);
+            if self.awaits_permission(operation, &error) {
+                error.kind = Kind::Blocked;
+            }
+            return Err(error);
+        }
+        if !self.permitted.borrow().contains(operation) {
+            self.permitted.borrow_mut().insert(operation.to_owned());
         }
         self.skew_ms.set(skew_ms(&head.headers, sent).unwrap_or(0));
         Ok(Response::from_parts(head, body))
@@ -275,6 +298,8 @@ mod tests {
             ("kinesis.eu-west-1.amazonaws.com", Some("https://sts.eu-west-1.amazonaws.com")),
             ("vpce-1.kinesis.us-east-2.vpce.amazonaws.com", Some("https://sts.us-east-2.amazonaws.com")),
             ("kinesis.cn-north-1.amazonaws.com.cn", Some("https://sts.cn-north-1.amazonaws.com.cn")),
+            ("kinesis.eusc-de-east-1.amazonaws.eu", Some("https://sts.eusc-de-east-1.amazonaws.eu")),
+            ("vpce-1.kinesis.cn-north-1.vpce.amazonaws.com.cn", Some("https://sts.cn-north-1.amazonaws.com.cn")),
             ("kinesis-1.elb.eu-west-1.amazonaws.com", None),
             ("kinesis.eu-west-1.example.com", None),
         ] {

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use std::borrow::Cow;
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 /// About what a shard accepts in a second, so that a throttled twin does not hold memory for long.
 pub(crate) const PAGE_BYTES: usize = 1600 << 10;
@@ -24,6 +24,12 @@ const CALL_INTERVAL: Duration = Duration::from_millis(200);
 const BYTES_PER_SECOND: f64 = 2e6;
 /// A node's limits are configurable, so AWS's are assumed only for this long after it has throttled a read.
 const PACED_TIME: Duration = Duration::from_secs(10);
+
+/// An event that takes longer than this was not waiting in a buffer.
+const ARRIVED_WITHIN: Duration = Duration::from_millis(1);
+/// The longest that a steady flow of events delays the first of them.
+const JOIN_TIME_MAX: Duration = Duration::from_millis(50);
+const DOUBTFUL_END: &str = "incomplete page";
 
 /// Bounds the calls in flight and the bytes of the pages in memory, over all shards.
 pub(crate) struct Lane {
@@ -83,6 +89,22 @@ pub(crate) struct Page<'a> {
     pub _memory: Option<SemaphorePermit<'a>>,
 }
 
+impl<'a> Page<'a> {
+    fn bytes(&self) -> usize {
+        self._memory.as_ref().map_or(0, SemaphorePermit::num_permits)
+    }
+
+    fn append(&mut self, later: Page<'a>) {
+        self.records.extend(later.records);
+        self.is_last = later.is_last;
+        self.is_tip = later.is_tip;
+        self.covered_ms = self.covered_ms.max(later.covered_ms);
+        if let Some((memory, more)) = self._memory.as_mut().zip(later._memory) {
+            memory.merge(more);
+        }
+    }
+}
+
 /// A response of GetRecords, or an event of SubscribeToShard.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -130,7 +152,11 @@ pub(crate) struct Reader<'a> {
     pub consumer: Option<&'a str>,
     pub poll_interval: Duration,
     iterator: Option<String>,
-    subscription: Option<Subscription>,
+    subscription: Option<Subscription<'a>>,
+    /// The result that ended a join.
+    ahead: Option<Result<Page<'a>, CallError>>,
+    /// Whether the last page looked like the end, and the shard was then listed as closed.
+    expects_end: bool,
     pub limit: usize,
     due: Instant,
     throttled: Option<Instant>,
@@ -147,6 +173,8 @@ impl<'a> Reader<'a> {
             poll_interval: Duration::ZERO,
             iterator: None,
             subscription: None,
+            ahead: None,
+            expects_end: false,
             limit: 100,
             due: Instant::now(),
             throttled: None,
@@ -187,6 +215,14 @@ impl<'a> Reader<'a> {
                         return Ok(Page { is_last: true, ..Page::default() });
                     }
                 }
+                // The listing alone would not do, because a closed shard can get such a page within its backlog.
+                DOUBTFUL_END => {
+                    let is_closed = || stream.ending(self.shard).is_some() || stream.has_expired(self.shard);
+                    self.expects_end = is_closed() || stream.list().await.map(|_| is_closed())?;
+                    if self.expects_end {
+                        continue;
+                    }
+                }
                 _ if error.kind == Kind::Throttled => self.throttled = Some(Instant::now()),
                 _ => {}
             }
@@ -195,20 +231,65 @@ impl<'a> Reader<'a> {
     }
 
     async fn attempt(&mut self) -> Result<Page<'a>, CallError> {
-        let (ending, started) = (self.stream.ending(self.shard), Instant::now());
-        let (body, memory, read_ms) = match self.consumer {
+        if let Some(result) = self.ahead.take() {
+            return result;
+        }
+        let ending = self.stream.ending(self.shard);
+        let started = Instant::now();
+        let fetched = match self.consumer {
             Some(consumer) => self.receive(consumer).await?,
             None => self.poll().await?,
         };
+        let mut page = self.accept(fetched, ending.as_deref(), started)?;
+        if self.consumer.is_some() && !page.records.is_empty() {
+            Box::pin(self.join_arrived(&mut page, ending.as_deref())).await;
+        }
+        Ok(page)
+    }
+
+    /// A node sends an event for each write. Written one by one, they would outrun a distant target.
+    async fn join_arrived(&mut self, page: &mut Page<'a>, ending: Option<&str>) {
+        let started = Instant::now();
+        while !page.is_last && page.bytes() < PAGE_BYTES && started.elapsed() < JOIN_TIME_MAX {
+            let Some(subscription) = &mut self.subscription else { return };
+            let Ok(event) = timeout(ARRIVED_WITHIN, subscription.next(&self.stream.endpoint, self.lane)).await else {
+                return;
+            };
+            let Some(event) = event.transpose() else {
+                self.subscription = None;
+                return;
+            };
+            match event.and_then(|fetched| self.accept(fetched, ending, started)) {
+                Ok(later) if later.trimmed_ms.is_none() => page.append(later),
+                // The records before a gap or an error are still copied.
+                result => {
+                    self.ahead = Some(result);
+                    return;
+                }
+            }
+        }
+    }
+
+    /// Moves past a response. `ending` is from a listing before `started`, the time of its request.
+    fn accept(&mut self, fetched: Fetched<'a>, ending: Option<&str>, started: Instant) -> Result<Page<'a>, CallError> {
+        let (body, memory, read_ms) = fetched;
         let response: Response<'_> = serde_json::from_slice(&body).map_err(CallError::lost)?;
+        let has_children = response.child_shards.is_some_and(|children| !children.is_empty());
+        // AWS has returned such a page for an open shard. Some emulators end every shard with one.
+        if response.next.is_none() && !has_children && !self.expects_end {
+            let message = format!("it has no next position, although {} is open", self.shard);
+            return Err(CallError::new(500, DOUBTFUL_END, &message));
+        }
+        self.expects_end = false;
+
         let records = response.records.into_iter().map(|record| record.into_record(&body));
         let records = records.collect::<Result<Vec<_>, _>>()?;
         let behind_ms = response.millis_behind_latest.unwrap_or(0);
         let is_drained = records.is_empty() && behind_ms == 0;
         // moto counts its records from 1, and never ends an iterator.
         let is_last = response.next.is_none()
-            || response.child_shards.is_some_and(|children| !children.is_empty())
-            || (is_drained && ending.as_ref().is_some_and(|number| number.parse::<u64>().is_ok()));
+            || has_children
+            || (is_drained && ending.is_some_and(|number| number.parse::<u64>().is_ok()));
         let is_tip = is_drained && !is_last && ending.is_none();
         // AWS returns empty pages while it passes a time without records.
         let is_passing = records.is_empty() && behind_ms > 0 && !self.stream.endpoint.is_anabranch.get();

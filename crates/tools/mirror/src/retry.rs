@@ -20,7 +20,7 @@ pub(crate) enum Kind {
     Throttled,
     /// The call may have had its effect.
     Unknown,
-    /// The call had no effect, and can succeed once a key, a quota or the credentials have changed.
+    /// The call had no effect, and can succeed once a key, a quota, a policy or the credentials have changed.
     Blocked,
     Rejected,
 }

@@ -5,44 +5,51 @@ use crate::endpoint::{Endpoint, RESPONSE_BYTES_MAX, next_chunk};
 use crate::retry::CallError;
 use bytes::Bytes;
 use hyper::body::Incoming;
+use tokio::sync::SemaphorePermit;
 
 /// The length of the message, the length of its headers, and a checksum.
 const PRELUDE_BYTES: usize = 12;
 /// An event that took this long to arrive was not waiting in a buffer.
 const FRESH_AFTER_MS: u64 = 500;
 
-pub(super) struct Subscription {
+pub(super) struct Subscription<'a> {
     body: Incoming,
     unread: Bytes,
+    /// The part of the next message that has arrived, and the memory for all of it.
+    message: Vec<u8>,
+    memory: Option<SemaphorePermit<'a>>,
     read_ms: u64,
 }
 
-impl Subscription {
+impl<'a> Subscription<'a> {
     pub fn new(body: Incoming, read_ms: u64) -> Self {
-        Subscription { body, unread: Bytes::new(), read_ms }
+        Subscription { body, unread: Bytes::new(), message: Vec::new(), memory: None, read_ms }
     }
 
-    /// `None` when the subscription has ended.
-    pub async fn next<'a>(&mut self, endpoint: &Endpoint, lane: &'a Lane) -> Result<Option<Fetched<'a>>, CallError> {
+    /// `None` when the subscription has ended. Cancelling it loses nothing.
+    pub async fn next(&mut self, endpoint: &Endpoint, lane: &'a Lane) -> Result<Option<Fetched<'a>>, CallError> {
         let corrupt = || CallError::new(500, "invalid event", "its length or checksum is wrong");
         loop {
-            let (mut message, waiting_ms) = (Vec::new(), endpoint.now_ms());
-            if !self.fill(&mut message, PRELUDE_BYTES).await? {
+            let waiting_ms = endpoint.now_ms();
+            if !self.fill(PRELUDE_BYTES).await? {
                 return Ok(None);
             }
             if endpoint.now_ms() > waiting_ms + FRESH_AFTER_MS {
                 self.read_ms = waiting_ms;
             }
-            let length = number(&message[..4]);
+            let length = number(&self.message[..4]);
             if length > RESPONSE_BYTES_MAX {
                 return Err(corrupt());
             }
-            let memory = lane.reserve(length).await;
-            self.fill(&mut message, length).await?;
-            let message = Bytes::from(message);
+            if self.memory.is_none() {
+                self.memory = Some(lane.reserve(length).await);
+            }
+            self.fill(length).await?;
+            let message = Bytes::from(std::mem::take(&mut self.message));
+            let memory = self.memory.take();
             match decode(&message).ok_or_else(corrupt)? {
                 (Ok("SubscribeToShardEvent"), json) => {
-                    return Ok(Some((message.slice_ref(json), Some(memory), self.read_ms)));
+                    return Ok(Some((message.slice_ref(json), memory, self.read_ms)));
                 }
                 (Ok(_), _) => {}
                 (Err(code), json) => return Err(CallError::new(400, code, &String::from_utf8_lossy(json))),
@@ -51,7 +58,8 @@ impl Subscription {
     }
 
     /// Returns false if the body ends first.
-    async fn fill(&mut self, message: &mut Vec<u8>, length: usize) -> Result<bool, CallError> {
+    async fn fill(&mut self, length: usize) -> Result<bool, CallError> {
+        let message = &mut self.message;
         message.reserve_exact(length.saturating_sub(message.len()));
         while message.len() < length {
             if self.unread.is_empty() {

@@ -4,7 +4,7 @@ use crate::stream::{Record, Stream};
 use anabranch_runtime::{Random, SeededRandom};
 use anabranch_types::{HashKey, HashKeyRange, SequenceNumber, Timestamp};
 use serde_json::{Value, json};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::num::NonZeroU32;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -20,7 +20,7 @@ type Outcome = Result<Value, &'static str>;
 pub enum Vendor {
     /// Stores a prefix of a call, in order, and deduplicates a resent call.
     Anabranch,
-    /// Stores any subset of a call, in any order. Reads can be empty before the tip.
+    /// Stores any subset of a call, in any order. Reads can be empty before the tip, or lack their iterator.
     Aws,
 }
 
@@ -33,6 +33,8 @@ pub struct Kinesis {
     updating: u64,
     /// The results of the stored records, by the invocation id and the body of their call.
     receipts: HashMap<String, Vec<Value>>,
+    /// The iterators that have got a page without a next one. A second such page is always true.
+    unfinished: HashSet<String>,
     clock_offset: Duration,
     /// The arrival time of the last put. The paused clock skips the pause that separates two puts.
     arrival_ms: u64,
@@ -63,6 +65,7 @@ impl Kinesis {
             tags: Vec::new(),
             updating: 0,
             receipts: HashMap::new(),
+            unfinished: HashSet::new(),
             clock_offset: Duration::ZERO,
             arrival_ms: 0,
         }
@@ -216,7 +219,10 @@ impl Kinesis {
         let next = position + page.len();
         let unread = shard.records.get(next);
         let behind_ms = unread.map_or(0, |unread| now.as_millis().saturating_sub(unread.arrival.as_millis()).max(1));
-        let iterator = (unread.is_some() || !shard.is_closed).then(|| format!("{index}/{next}"));
+        let is_end = unread.is_none() && shard.is_closed;
+        let may_end = is_end || (self.vendor == Vendor::Aws && self.below(10) == 0);
+        let is_first = may_end && self.unfinished.insert(format!("{index}/{position}"));
+        let iterator = (!is_end && !is_first).then(|| format!("{index}/{next}"));
         Ok(json!({"Records": page, "MillisBehindLatest": behind_ms, "NextShardIterator": iterator}))
     }
 
