@@ -2,6 +2,9 @@
 
 Protobuf has one registry per process, and rejects a second copy of a file or message. The libraries' copy therefore has
 the package `anabranch_client.v1`, and an application can also load stubs of its own. The services keep their names.
+
+The Python stubs lose their checks for the generator's own versions of grpcio and protobuf, which other packages of an
+application often exclude. tests/aws/libraries/test_oldest_dependencies.py runs them with the oldest that we accept.
 """
 
 import argparse
@@ -15,6 +18,10 @@ CLIENTS = Path(__file__).resolve().parent
 ROOT = CLIENTS.parent
 PATTERNS = {"python": "anabranch_client/**/*_pb2*.py*", "go": "**/*.pb.go"}
 AGGREGATE = "anabranch_client/_kpl/aggregate.proto"
+VERSION_CHECKS = {
+    "_pb2.py": [r"from google\.protobuf import runtime_version .*\n", r"(?s)_runtime_version\.Validate.*?\n\)\n"],
+    "_pb2_grpc.py": [r"import warnings\n", r"(?s)\nGRPC_GENERATED_VERSION = .*?\n    \)\n"],
+}
 
 
 def copy_protos(folder: Path) -> list[str]:
@@ -45,6 +52,14 @@ def read_stubs(folder: Path, language: str) -> dict[Path, str]:
     return {path.relative_to(folder): path.read_text() for path in paths}
 
 
+def without_version_checks(name: str, text: str) -> str:
+    for pattern in next((patterns for end, patterns in VERSION_CHECKS.items() if name.endswith(end)), []):
+        text, count = re.subn(pattern, "", text, count=1)
+        if not count:
+            sys.exit(f"{name} has no match for {pattern!r}: adapt VERSION_CHECKS to this grpcio-tools")
+    return text
+
+
 def generate(language: str) -> dict[Path, str]:
     with tempfile.TemporaryDirectory() as folder:
         protos = copy_protos(Path(folder))
@@ -56,7 +71,7 @@ def generate(language: str) -> dict[Path, str]:
         stubs[path], service_names = re.subn(r"""(["']/?)anabranch_client\.v1\.""", r"\1anabranch.v1.", stubs[path])
         if not service_names:
             del stubs[path]
-    return stubs
+    return {path: without_version_checks(path.name, text) for path, text in stubs.items()}
 
 
 def main() -> None:
