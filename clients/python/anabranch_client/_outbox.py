@@ -5,9 +5,11 @@ import threading
 from collections import OrderedDict, deque
 from collections.abc import Sequence
 from concurrent.futures import Future
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from ._errors import Error
+from ._failures import Caller, FailureLog, Flushes
 
 # A stream keeps its receipts for at least two minutes. A later resend could be stored again.
 RESEND_SECONDS_MAX = 90
@@ -31,19 +33,29 @@ class Pending(Future[Stored]):
     failing_since = math.inf
     cause: Error | None = None
 
-    def __init__(self, entry: bytes, size: int) -> None:
+    def __init__(self, entry: bytes, size: int, caller: Caller) -> None:
         super().__init__()
         self.entry = entry
         self.size = size
+        self.caller = caller
 
     def cancel(self) -> bool:
         return False
 
 
-class Outbox:
-    """`changed` guards all fields."""
+@dataclass(eq=False)
+class Rejection:
+    """The permanent failure of the last call. A `put` requests a probe, which is a call without records."""
 
-    def __init__(self) -> None:
+    error: Error
+    next_probe_at: float
+    probes_until: float = 0
+
+
+class Outbox:
+    """`changed` guards all fields but `log`."""
+
+    def __init__(self, stream: str) -> None:
         self.changed = threading.Condition()
         self.pending: OrderedDict[int, Pending] = OrderedDict()
         self.bytes = 0
@@ -53,27 +65,37 @@ class Outbox:
         # The records below this number do not wait for a full batch.
         self.urgent_below = 0
         self.is_closed = False
-        # Why the producer has stopped sending.
-        self.fatal: Error | None = None
-        self.unreported: Error | None = None
+        # Whether the producer is to send no more, and whether its thread has then failed the remaining records.
+        self.is_halted = False
+        self.is_finished = False
+        self.rejection: Rejection | None = None
+        self.flushes = Flushes()
+        self.log = FailureLog(stream)
+
+    def hurry(self) -> None:
+        self.urgent_below = self.next_number
+        self.changed.notify_all()
 
     def settled_below(self) -> int:
         return next(iter(self.pending), self.next_number)
 
     def settle(self, results: Sequence[tuple[Pending, Stored | Error]]) -> None:
         """Runs the application's callbacks, so the caller must not hold the lock."""
-        first_error = None
+        failures = []
         for record, result in results:
             record.entry = b""
             if isinstance(result, Stored):
                 record.set_result(result)
             else:
                 error = Error(result.code, result.message, result.status, record.unknown_since < math.inf)
-                first_error = first_error or error
+                failures.append((record.number, record.caller, error))
                 record.set_exception(error)
 
+        if failures:
+            self.log.record(len(failures), failures[0][2])
         with self.changed:
-            self.unreported = self.unreported or first_error
+            if failures:
+                self.flushes.record(failures)
             for record, _ in results:
                 del self.pending[record.number]
                 self.bytes -= record.size + RECORD_OVERHEAD_BYTES

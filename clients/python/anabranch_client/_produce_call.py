@@ -72,7 +72,7 @@ class ProduceCall:
 
     def _next_batch(self) -> pb.ProduceRequest | None:
         outbox = self._outbox
-        while now() < self._sends_until and not outbox.fatal and (outbox.unsent or not outbox.is_closed):
+        while now() < self._sends_until and not outbox.is_halted and (outbox.unsent or not outbox.is_closed):
             wakes_at = self._sends_until
             if outbox.unsent and self._may_send(first := outbox.unsent[0]):
                 wakes_at = min(wakes_at, first.put_at + self._linger)
@@ -107,6 +107,7 @@ class ProduceCall:
             if not self._has_response:
                 self._has_response = True
                 self._opening.stream_uid = response.stream_uid or self._opening.stream_uid
+                self._outbox.rejection = None
             else:
                 self._record_credits += response.credits.records
                 self._byte_credits += response.credits.bytes

@@ -1,17 +1,18 @@
 """The producer's interface, and the thread that repeats its calls."""
 
-import atexit
 import os
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
 from typing import Self
 
+from . import _exit
 from ._client import Client, claim_process, is_forked
 from ._clock import now, pause
-from ._errors import Error, log
+from ._errors import Error
+from ._failures import Caller
 from ._link import Link, stream_ref
-from ._outbox import RECORD_OVERHEAD_BYTES, RESEND_SECONDS_MAX, Outbox, Pending, Stored
+from ._outbox import RECORD_OVERHEAD_BYTES, RESEND_SECONDS_MAX, Outbox, Pending, Rejection, Stored
 from ._produce_call import BATCH_RECORDS, ProduceCall
 from .v1 import records_pb2 as pb
 
@@ -19,6 +20,15 @@ _RECORD_BYTES_MAX = 10 << 20
 # How long the server retries a record. After a failure, the other shards wait for up to this time.
 _RECORD_TIMEOUT = {"seconds": 5}
 _INTERRUPTED_CLOSE_SECONDS = 5
+# How long `close` waits for its thread. That may need a lock of the code that a signal handler has interrupted.
+_THREAD_END_SECONDS = 2
+_PROBE_SECONDS = 2
+_PROBE_PAUSE_SECONDS = 1
+
+
+class _ThreadState(threading.local):
+    def __init__(self) -> None:
+        self.caller = Caller()
 
 
 class Producer:
@@ -43,13 +53,18 @@ class Producer:
         self._linger = linger
         self._buffer_bytes = buffer_bytes
         self._retry_timeout = retry_timeout
-        self._outbox = Outbox()
+        self._outbox = Outbox(stream)
+        self._local = _ThreadState()
         self._thread: threading.Thread | None = None
 
     def put(
         self, partition_key: str, data: bytes, *, explicit_hash_key: int | None = None, timeout: float | None = None
     ) -> Future[Stored]:
-        """Queues a record, and blocks while the buffer is full. The future's callbacks run in the producer's thread."""
+        """Queues a record, and blocks while the buffer is full. The future's callbacks run in the producer's thread.
+
+        After a permanent failure such as a missing stream, it raises that `Error` until the cause has ended. It waits up
+        to 2 s to find that out.
+        """
         claim_process()
         if not isinstance(partition_key, str) or not isinstance(data, bytes):
             raise TypeError(f"put needs a str and bytes, not {type(partition_key).__name__} and {type(data).__name__}")
@@ -59,14 +74,18 @@ class Producer:
         entry = pb.PutEntry(partition_key=partition_key, data=data)
         if explicit_hash_key is not None:
             entry.explicit_hash_key = str(explicit_hash_key)
-        record = Pending(entry.SerializeToString(), size)
+        record = Pending(entry.SerializeToString(), size, self._local.caller)
 
         outbox = self._outbox
         with outbox.changed:
             if outbox.bytes >= self._buffer_bytes:
                 self._wait(lambda: outbox.bytes < self._buffer_bytes or outbox.is_closed, timeout)
+            if outbox.rejection and not outbox.is_closed:
+                self._probe(outbox.rejection, timeout)
+            if outbox.rejection:
+                raise Error(*outbox.rejection.error.args)
             if outbox.is_closed:
-                raise Error(*outbox.fatal.args) if outbox.fatal else Error("Closed", "the producer is closed")
+                raise _closed()
             if not self._thread:
                 self._start()
             record.number = outbox.next_number
@@ -77,16 +96,26 @@ class Producer:
             outbox.unsent.append(record)
             if len(outbox.unsent) in (1, BATCH_RECORDS):
                 outbox.changed.notify_all()
+            # A signal handler can close the producer between any two of these lines.
+            if outbox.is_finished and not record.done():
+                outbox.pending.clear()
+                raise _closed()
         return record
 
     def flush(self, timeout: float | None = None) -> None:
-        """Waits for the results of all earlier records. Raises the first `Error` since the last flush."""
+        """Waits for the results of all earlier records. Raises the first `Error` since the last flush.
+
+        Whatever other threads flush, it raises the failure of a record that it has waited for, or that its thread has put.
+        """
         claim_process()
-        with self._outbox.changed:
-            end = self._outbox.next_number
-            self._wait(lambda: self._outbox.settled_below() >= end, timeout)
-            if error := self._outbox.unreported:
-                self._outbox.unreported = None
+        outbox = self._outbox
+        with outbox.changed:
+            flush = outbox.flushes.begin(outbox.next_number)
+            try:
+                self._wait(lambda: outbox.settled_below() >= flush.end, timeout)
+            finally:
+                outbox.flushes.waiting.remove(flush)
+            if error := outbox.flushes.report(flush, self._local.caller):
                 raise error
 
     def close(self, timeout: float | None = None) -> None:
@@ -100,11 +129,8 @@ class Producer:
         try:
             self.flush(timeout)
         finally:
-            self._halt(Error("Closed", "the producer is closed"))
-            # The thread may be about to open another connection.
-            while self._thread.is_alive():
-                self._link.close()
-                self._thread.join(0.1)
+            self._halt()
+            self._await_thread()
 
     def __enter__(self) -> Self:
         return self
@@ -120,55 +146,93 @@ class Producer:
     def _wait(self, is_ready: Callable[[], bool], timeout: float | None) -> None:
         if threading.current_thread() is self._thread:
             raise RuntimeError("a callback cannot wait for its own producer: pass the work to another thread")
-        self._outbox.urgent_below = self._outbox.next_number
-        self._outbox.changed.notify_all()
+        self._outbox.hurry()
         if not self._outbox.changed.wait_for(is_ready, timeout):
             raise TimeoutError(f"{len(self._outbox.pending)} records have no result after {timeout} s")
+
+    def _probe(self, rejection: Rejection, timeout: float | None) -> None:
+        outbox = self._outbox
+        if now() >= rejection.next_probe_at:
+            rejection.probes_until = now() + _PROBE_SECONDS
+            rejection.next_probe_at = rejection.probes_until + _PROBE_PAUSE_SECONDS
+            outbox.changed.notify_all()
+        if threading.current_thread() is not self._thread:
+            seconds = min(rejection.probes_until - now(), _PROBE_SECONDS if timeout is None else timeout)
+            outbox.changed.wait_for(lambda: outbox.rejection is not rejection, seconds)
+
+    def _await_thread(self) -> None:
+        """Unlike a join, it releases the lock of a `put` that a signal handler has interrupted."""
+        outbox = self._outbox
+        deadline = now() + _THREAD_END_SECONDS
+        while not outbox.is_finished and now() < deadline and threading.current_thread() is not self._thread:
+            # The thread may be about to open another connection.
+            self._link.close()
+            with outbox.changed:
+                outbox.changed.wait_for(lambda: outbox.is_finished, 0.1)
 
     def _start(self) -> None:
         # Chosen this late, so that each fork of an unused producer is a writer of its own.
         self._opening.writer_id = os.urandom(16)
         self._thread = threading.Thread(target=self._run, name="anabranch-producer", daemon=True)
+        _exit.watch(self._outbox)
         self._thread.start()
-        atexit.register(self._report_unclosed)
 
-    def _report_unclosed(self) -> None:
-        if self._outbox.pending and not is_forked():
-            log.error("%d records have no result at exit: close the producer first", len(self._outbox.pending))
-
-    def _halt(self, error: Error) -> Error:
+    def _halt(self) -> None:
         with self._outbox.changed:
             self._outbox.is_closed = True
-            self._outbox.fatal = self._outbox.fatal or error
+            self._outbox.is_halted = True
             self._outbox.changed.notify_all()
-            return self._outbox.fatal
 
     def _run(self) -> None:
         failures = 0
         try:
-            while self._wait_for_records():
-                has_failed = ProduceCall(self._outbox, self._opening, self._linger).run(self._link)
+            while self._wait_for_work():
+                try:
+                    has_failed = ProduceCall(self._outbox, self._opening, self._linger).run(self._link)
+                except Error as error:
+                    self._reject(error)
+                    has_failed = False
                 failures = failures + 1 if has_failed else 0
-                if has_failed and not self._outbox.fatal:
+                if has_failed and not self._outbox.is_halted:
                     pause(failures)
                 self._fail_overdue()
-        except Error as error:
-            self._halt(error)
         finally:
-            cause = self._halt(Error("Closed", "the producer is closed"))
-            self._outbox.settle([(record, cause) for record in self._outbox.pending.values() if not record.done()])
-            self._link.close()
-            atexit.unregister(self._report_unclosed)
-            with self._outbox.changed:
-                # A callback that raises SystemExit leaves its records here.
-                self._outbox.pending.clear()
-                self._outbox.changed.notify_all()
+            self._finish()
 
-    def _wait_for_records(self) -> bool:
+    def _wait_for_work(self) -> bool:
+        outbox = self._outbox
+
+        def is_probing() -> bool:
+            return outbox.rejection is not None and now() < outbox.rejection.probes_until
+
+        with outbox.changed:
+            outbox.unsent.clear()
+            outbox.changed.wait_for(lambda: outbox.pending or outbox.is_closed or is_probing())
+            return not outbox.is_halted and (bool(outbox.pending) or not outbox.is_closed)
+
+    def _reject(self, error: Error) -> None:
         with self._outbox.changed:
-            self._outbox.unsent.clear()
-            self._outbox.changed.wait_for(lambda: self._outbox.pending or self._outbox.is_closed)
-            return bool(self._outbox.pending) and not self._outbox.fatal
+            self._outbox.rejection = Rejection(error, now() + _PROBE_PAUSE_SECONDS)
+            failed = [(record, error) for record in self._outbox.pending.values()]
+        self._outbox.settle(failed)
+        self._link.close()
+
+    def _finish(self) -> None:
+        outbox = self._outbox
+        self._halt()
+        try:
+            with outbox.changed:
+                failed = [(record, _closed()) for record in outbox.pending.values() if not record.done()]
+            outbox.settle(failed)
+        finally:
+            self._link.close()
+            outbox.log.write()
+            _exit.forget(outbox)
+            with outbox.changed:
+                # A callback that raises SystemExit leaves its records here.
+                outbox.pending.clear()
+                outbox.is_finished = True
+                outbox.changed.notify_all()
 
     def _fail_overdue(self) -> None:
         time = now()
@@ -179,3 +243,7 @@ class Producer:
                 if time - record.failing_since > self._retry_timeout or time - record.unknown_since > RESEND_SECONDS_MAX
             ]
         self._outbox.settle(overdue)
+
+
+def _closed() -> Error:
+    return Error("Closed", "the producer is closed")

@@ -3,12 +3,14 @@
 import os
 import signal
 import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import programs
 import pytest
 import reading
 from clients import CALL_SECONDS_MAX
-from cluster import free_address
+from cluster import free_address, wait_until
 from data_commands import Commands
 from python_library import FOLDER, library
 
@@ -69,6 +71,51 @@ def an_invalid_record_fails_alone_and_one_flush_raises_its_error(node, client, s
     assert _data(client, stream, shard) == [b"1", b"3"]
     with pytest.raises(library.Error, match="closed"):
         producer.put("key", b"late")
+
+
+def a_thread_sees_its_own_failure_once_although_another_has_flushed_first(node, stream):
+    with _producer(node, stream) as producer, ThreadPoolExecutor(1) as thread:
+        error = thread.submit(producer.put, "", b"invalid").result().exception(CALL_SECONDS_MAX)
+        with pytest.raises(library.Error):
+            producer.flush()
+        assert [thread.submit(producer.flush).exception() for _ in range(2)] == [error, None]
+
+
+def a_flush_that_times_out_leaves_the_failure_to_the_next(node, stream):
+    released = threading.Event()
+    client = library.Client(node.api, credentials=lambda: released.wait() and None)
+    with library.Producer(stream, client=client) as producer, ThreadPoolExecutor(1) as thread:
+        producer.put("", b"invalid")
+        with pytest.raises(TimeoutError):
+            producer.flush(0)
+        released.set()
+        assert thread.submit(producer.flush).exception().code == "ValidationException"
+        with pytest.raises(library.Error, match="ValidationException"):
+            producer.flush()
+
+
+def put_reports_a_missing_stream_until_it_exists_also_without_waiting(node, client, new_name):
+    name = new_name()
+    calls = []
+    settings = library.Client(node.api, credentials=lambda: calls.append("Produce"))
+    producer = library.Producer(name, client=settings)
+
+    def is_accepted():
+        try:
+            producer.put("key", b"later", timeout=0)
+        except library.Error as error:
+            assert error.code == "ResourceNotFoundException"
+            return False
+        return True
+
+    assert producer.put("key", b"early").exception(CALL_SECONDS_MAX).code == "ResourceNotFoundException"
+    assert not any(is_accepted() for _ in range(1000))
+    assert len(calls) < 10
+    client.create_stream(StreamName=name, ShardCount=1)
+    wait_until(is_accepted, "the recovery")
+    with pytest.raises(library.Error, match="ResourceNotFoundException"):
+        producer.close()
+    assert _data(client, name, "shardId-000000000000") == [b"later"]
 
 
 def a_full_buffer_blocks_and_a_close_that_times_out_fails_the_rest(node, stream):
