@@ -125,7 +125,7 @@ func (c *produceCall) maySend() bool {
 func (c *produceCall) nextBatch(ctx context.Context) *pb.ProduceRequest {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	c.wait(ctx, func() bool { return c.maySend() || (len(c.unsent) == 0 && c.closed != nil) })
+	c.wait(ctx, func() bool { return c.maySend() || (len(c.unsent) == 0 && c.isClosed) })
 	if !c.maySend() {
 		return nil
 	}
@@ -165,9 +165,10 @@ func (c *produceCall) receive(response *pb.ProduceResponse) {
 	if c.hasResponse {
 		c.spentRecords -= int(response.Credits.GetRecords())
 		c.spentBytes -= int(response.Credits.GetBytes())
-		c.changed.Broadcast()
 	}
 	c.hasResponse = true
+	c.rejection = nil
+	c.changed.Broadcast()
 
 	for _, stored := range response.Stored {
 		r := c.inFlight[stored.Number]

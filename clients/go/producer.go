@@ -22,6 +22,8 @@ const (
 	recordTimeout = 5 * time.Second
 	// A stream keeps its receipts for at least two minutes. A later resend could be stored again.
 	resendTimeMax = 90 * time.Second
+	probeTime     = 2 * time.Second
+	probePause    = time.Second
 )
 
 var errClosed = &Error{Code: "Closed", Message: "the producer is closed"}
@@ -59,12 +61,19 @@ func (r *Result) Wait(ctx context.Context) (Stored, error) {
 	}
 }
 
+// rejection is the permanent failure of the last call. A Put requests a probe, which is a call without records.
+type rejection struct {
+	err                      error
+	nextProbeAt, probesUntil time.Time
+}
+
 // Producer stores each record once, in order for each partition key. Goroutines can share it.
 type Producer struct {
 	options ProducerOptions
 	open    *pb.ProduceOpen
 	cancel  context.CancelFunc
 	running sync.WaitGroup
+	log     failureLog
 
 	mutex                    sync.Mutex
 	changed                  sync.Cond
@@ -73,7 +82,9 @@ type Producer struct {
 	unsent                   []*Result // The pending records that the current call has yet to send.
 	nextNumber, settledBelow uint64
 	urgentBelow              uint64 // The records below this number do not wait for a full batch.
-	closed, unreported       error
+	isClosed                 bool
+	rejection                *rejection
+	flushes                  flushes
 }
 
 // NewProducer takes a stream's name or ARN. It connects at the first Put.
@@ -91,6 +102,8 @@ func NewProducer(stream string, options ProducerOptions) (*Producer, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &Producer{options: options, cancel: cancel, pending: map[uint64]*Result{}, nextNumber: 1, settledBelow: 1}
 	p.changed.L = &p.mutex
+	p.flushes.waiting = map[*flush]bool{}
+	p.log = failureLog{logger: options.Client.Logger, stream: stream}
 	p.open = &pb.ProduceOpen{Stream: streamRef(stream), WriterId: []byte(rand.Text()), UniqueNumbers: true}
 	p.open.RecordTimeout = durationpb.New(recordTimeout)
 	p.running.Go(func() { p.run(ctx) })
@@ -98,6 +111,9 @@ func NewProducer(stream string, options ProducerOptions) (*Producer, error) {
 }
 
 // Put queues a copy of a record. It blocks while the buffer is full, and the context limits only that wait.
+//
+// After a permanent failure such as a missing stream, it returns that error until the cause has ended. It waits up to
+// 2 s to find that out.
 func (p *Producer) Put(ctx context.Context, partitionKey string, data []byte) (*Result, error) {
 	return p.PutEntry(ctx, &pb.PutEntry{PartitionKey: partitionKey, Data: bytes.Clone(data)})
 }
@@ -114,10 +130,19 @@ func (p *Producer) PutEntry(ctx context.Context, entry *pb.PutEntry) (*Result, e
 
 	p.mutex.Lock()
 	defer p.mutex.Unlock()
-	err := p.hurry(ctx, func() bool { return p.bytes < p.options.BufferBytes || p.closed != nil })
-	if err = cmp.Or(err, p.closed); err != nil {
+	err := p.hurry(ctx, func() bool { return p.bytes < p.options.BufferBytes || p.isClosed })
+	if err != nil {
 		return nil, err
 	}
+	if p.rejection != nil && !p.isClosed {
+		p.probe(ctx, p.rejection)
+	}
+	if p.rejection != nil {
+		return nil, p.rejection.err
+	} else if p.isClosed {
+		return nil, errClosed
+	}
+
 	record := &pb.ProduceRecord{Number: p.nextNumber, Entry: entry}
 	result := &Result{done: make(chan struct{}), record: record, size: size, putAt: time.Now()}
 	p.nextNumber++
@@ -130,27 +155,45 @@ func (p *Producer) PutEntry(ctx context.Context, entry *pb.PutEntry) (*Result, e
 	return result, nil
 }
 
-// Flush waits for the results of all earlier records. It returns the first failure since the last flush.
+// Flush waits for the results of all earlier records. It returns the first failure since the last flush, or else that of a
+// record that it has waited for. If goroutines share the producer, another one's Flush can take an earlier failure, so
+// only Result.Wait is exact for them.
 func (p *Producer) Flush(ctx context.Context) error {
 	p.mutex.Lock()
 	defer p.mutex.Unlock()
-	end := p.nextNumber
-	if err := p.hurry(ctx, func() bool { return p.settledBelow >= end }); err != nil {
+	flush := p.flushes.begin(p.nextNumber)
+	defer delete(p.flushes.waiting, flush)
+	if err := p.hurry(ctx, func() bool { return p.settledBelow >= flush.end }); err != nil {
 		return err
 	}
-	err := p.unreported
-	p.unreported = nil
-	return err
+	return p.flushes.report(flush)
 }
 
-// Close flushes and disconnects. The records that have no result when the context ends fail.
+// Close flushes and disconnects. The records that have no result when the context ends fail, so do not pass one that
+// a signal has already cancelled.
 func (p *Producer) Close(ctx context.Context) error {
 	p.mutex.Lock()
-	p.closed = cmp.Or[error](p.closed, errClosed)
+	p.isClosed = true
 	p.mutex.Unlock()
+	defer p.log.write()
 	defer p.running.Wait()
 	defer p.cancel()
 	return p.Flush(ctx)
+}
+
+func (p *Producer) probe(ctx context.Context, last *rejection) {
+	if now := time.Now(); now.After(last.nextProbeAt) {
+		last.probesUntil = now.Add(probeTime)
+		last.nextProbeAt = last.probesUntil.Add(probePause)
+		p.changed.Broadcast()
+	}
+	probing, cancel := context.WithDeadline(ctx, last.probesUntil)
+	defer cancel()
+	p.wait(probing, func() bool { return p.rejection != last })
+}
+
+func (p *Producer) hasWork() bool {
+	return len(p.pending) > 0 || (p.rejection != nil && time.Now().Before(p.rejection.probesUntil))
 }
 
 // hurry is like wait, but first ends the linger of the queued records.
@@ -185,11 +228,12 @@ func (p *Producer) run(ctx context.Context) {
 	defer link.close()
 	p.mutex.Lock()
 	defer p.mutex.Unlock()
-	for failures := 0; p.wait(ctx, func() bool { return len(p.pending) > 0 }) && ctx.Err() == nil; failures++ {
+	for failures := 0; p.wait(ctx, p.hasWork) && ctx.Err() == nil; failures++ {
 		call := &produceCall{Producer: p, inFlight: map[uint64]*Result{}, retried: map[uint64]*Error{}, invalidKeys: map[uint64]*Error{}}
 		if err := call.run(ctx, link, failures); err != nil && !link.isTemporary(err) {
-			p.closed = err
-			break
+			p.rejection = &rejection{err: err, nextProbeAt: time.Now().Add(probePause)}
+			p.failPending(AsError(err))
+			link.close()
 		}
 		if len(call.retried) == 0 {
 			failures = 0
@@ -201,16 +245,22 @@ func (p *Producer) run(ctx context.Context) {
 			}
 		}
 	}
+	p.failPending(errClosed)
+}
+
+func (p *Producer) failPending(failure *Error) {
 	for _, r := range p.pending {
-		p.settle(r, AsError(p.closed))
+		p.settle(r, failure)
 	}
+	p.changed.Broadcast()
 }
 
 func (p *Producer) settle(r *Result, failure *Error) {
 	r.err = nil
 	if failure != nil {
 		r.err = &Error{failure.Code, failure.Message, failure.Status, !r.unknownSince.IsZero()}
-		p.unreported = cmp.Or(p.unreported, r.err)
+		p.flushes.record(r.record.Number, r.err)
+		p.log.record(r.err)
 	}
 	delete(p.pending, r.record.Number)
 	for p.settledBelow < p.nextNumber && p.pending[p.settledBelow] == nil {

@@ -76,7 +76,7 @@ func TestARecordFailsWithTheCauseAfterTheRetryTimeout(t *testing.T) {
 	equal(t, strings.HasSuffix(err.Error(), "the credentials function failed: locked"), true)
 }
 
-func TestAMissingStreamStopsTheProducer(t *testing.T) {
+func TestPutReportsAMissingStreamUntilItExists(t *testing.T) {
 	f := newFixture(t, 1)
 	producer := must(NewProducer(f.stream+"-missing", ProducerOptions{Client: f.client}))
 	must(producer.Put(f.ctx, "key", nil))
@@ -85,6 +85,26 @@ func TestAMissingStreamStopsTheProducer(t *testing.T) {
 	equal(t, failure.MayBeStored, false)
 	_, err := producer.Put(f.ctx, "key", nil)
 	equal(t, AsError(err).Code, "ResourceNotFoundException")
+
+	streams := pb.NewStreamsClient(f.conn)
+	must(streams.CreateStream(f.ctx, &pb.CreateStreamRequest{Name: f.stream + "-missing", ShardCount: 1}))
+	defer streams.DeleteStream(f.ctx, &pb.DeleteStreamRequest{Stream: streamRef(f.stream + "-missing")})
+	for err != nil && f.ctx.Err() == nil {
+		pause(f.ctx, 0)
+		_, err = producer.Put(f.ctx, "key", nil)
+	}
+	equal(t, errors.Join(err, producer.Close(f.ctx)), nil)
+}
+
+func TestEachFlushThatWaitsForAFailedRecordFailsAndALaterRecordKeepsItsFailure(t *testing.T) {
+	all := flushes{waiting: map[*flush]bool{}}
+	first, second := errors.New("first"), errors.New("second")
+	before, one, other := all.begin(1), all.begin(2), all.begin(2)
+	all.record(1, first)
+	all.record(2, second)
+	equal(t, []error{all.report(before), all.report(one), all.report(other)}, []error{nil, first, first})
+	equal(t, all.report(all.begin(3)), second)
+	equal(t, all.report(all.begin(3)), nil)
 }
 
 func TestRecordsWithOneInvalidKeyFailInOneCall(t *testing.T) {
