@@ -2,6 +2,7 @@
 
 mod lease;
 mod queue;
+mod ready;
 mod session;
 mod tenure;
 
@@ -42,8 +43,13 @@ pub struct ConsumerConfig {
     pub deaggregate: bool,
     /// Whether to log and count that records may have expired unread. Default: `true`.
     pub report_expiry: bool,
-    /// The most records in one [`Event::Records`], after de-aggregation. Default: as many as arrive together.
+    /// The most records in one [`Event::Records`], after de-aggregation. Default: all that are waiting.
     pub max_records: Option<NonZeroU32>,
+    /// How long a shard's records wait for a batch of `max_records`. Default: not at all.
+    ///
+    /// The wait ends early at the end of the shard, and for the larger batches while all of them together exceed 64 MiB.
+    /// A lease that ends drops its waiting records, and the next owner reads them again.
+    pub max_wait: Option<Duration>,
 }
 
 impl ConsumerConfig {
@@ -60,6 +66,7 @@ impl ConsumerConfig {
             deaggregate: true,
             report_expiry: true,
             max_records: None,
+            max_wait: None,
         }
     }
 }

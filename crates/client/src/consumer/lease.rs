@@ -1,6 +1,7 @@
 //! One shard of a worker: its events and its checkpoints.
 
-use super::queue::{Item, Queue, Stop};
+use super::queue::{Item, Queue, Received, Stop};
+use super::ready::Ready;
 use super::session::Group;
 use crate::expiry::{ExpiryWatch, Mark};
 use crate::follower::Follower;
@@ -10,11 +11,11 @@ use crate::record::{numeric, unpack};
 use crate::{Batch, Error, ErrorKind, Position, Record, Start, TrimGap, aggregation};
 use anabranch_types::HashKeyRange;
 use futures::future::BoxFuture;
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, UNIX_EPOCH};
 use tokio::sync::{Mutex, oneshot, watch};
+use tokio::time::timeout;
 
 /// How often in a lease time a lease is confirmed while its events are late.
 const CONFIRMATIONS: u32 = 4;
@@ -46,22 +47,33 @@ pub(super) struct Shared {
 }
 
 /// The right to process one shard. Dropping it is like [`Lease::release`], in the background.
+///
+/// If it is dropped amid a batch, as when the handler fails, it logs the sequence numbers of the unprocessed records.
 #[derive(Debug)]
 pub struct Lease {
     shared: Arc<Shared>,
     shard_id: Arc<str>,
     initial_checkpoint: Option<Position>,
     start: Option<Start>,
-    /// The records that are being de-aggregated, and their lag.
-    received: Option<(Vec<proto::Record>, u64)>,
-    /// The records for the next batches, and their lag.
-    ready: (VecDeque<Record>, Duration),
+    /// The records that are being de-aggregated.
+    received: Option<Received>,
+    ready: Ready,
+    /// The positions of the last batch.
+    delivered: Vec<Position>,
     /// Reads the records that the session dropped, up to this sequence number.
     gap: Option<(Follower, String)>,
     expiry: Option<ExpiryWatch>,
     trimmed: Option<TrimGap>,
     /// Dropping it tells the lease's task to hand the shard over.
     _held: oneshot::Sender<()>,
+}
+
+/// What one step of reading has found.
+enum Step {
+    Progress,
+    /// The waiting records must be delivered before the next step.
+    EndOfBatch,
+    Final(Event),
 }
 
 impl Lease {
@@ -90,9 +102,10 @@ impl Lease {
             initial_checkpoint,
             start,
             // An empty batch checks the checkpoint for expiry, even if no record follows.
-            received: Some((Vec::new(), 0)),
+            received: Some(Received::new(Vec::new(), 0)),
             expiry: group.config.report_expiry.then(|| ExpiryWatch::new(mark)),
-            ready: Default::default(),
+            ready: Ready::new(&group.config, &group.waiting_bytes),
+            delivered: Vec::new(),
             gap: None,
             trimmed: None,
             _held: held,
@@ -157,80 +170,107 @@ impl Lease {
 
     async fn read(&mut self) -> Result<Event, Error> {
         loop {
-            if let Some(batch) = self.take_ready() {
-                return Ok(Event::Records(batch));
-            }
-            if let Some((stored, _)) = &self.received {
-                let deaggregate = self.shared.group.config.deaggregate;
-                let has_aggregate = deaggregate && stored.iter().any(|record| aggregation::has_magic(&record.data));
-                let range =
-                    if has_aggregate { self.shared.group.range(&self.shard_id).await? } else { HashKeyRange::FULL };
-                if let Some(watch) = &mut self.expiry {
-                    watch.pass(&self.shared.group.followers, &self.shard_id, stored).await;
-                }
-                let (stored, lag) = self.received.take().unwrap_or_default();
-                let (mut records, dropped) = if deaggregate {
-                    unpack(stored, range)
-                } else {
-                    (stored.into_iter().map(Record::whole).collect(), 0)
-                };
-                self.shared.group.followers.client.monitor.dropped(&self.shard_id, dropped);
-                if let Some(checkpoint) = &self.initial_checkpoint {
-                    records.drain(..checkpoint.count_processed(&records, deaggregate));
-                }
-                self.ready = (records.into(), Duration::from_millis(lag));
-            } else if let Some((follower, last)) = &mut self.gap {
-                let received = follower.next().await;
-                if received
-                    .as_ref()
-                    .is_err_and(|error| matches!(error.kind(), ErrorKind::Corrupt | ErrorKind::NotFound))
-                {
-                    return self.start_over().await;
-                }
-                let Some(mut message) = received? else {
-                    self.gap = None;
-                    continue;
-                };
-                let trimmed = follower.trimmed.take();
-                let is_filled = trimmed.is_some_and(|gap| numeric(&gap.last.to_string()) >= numeric(last))
-                    || message.records.last().is_some_and(|end| numeric(&end.sequence_number) >= numeric(last));
-                message.records.retain(|record| numeric(&record.sequence_number) <= numeric(last));
-                self.received = Some((message.records, message.millis_behind_latest));
-                self.gap.take_if(|_| is_filled);
-                trimmed.into_iter().for_each(|gap| self.pass_trimmed(gap));
+            let step = if self.ready.is_empty() {
+                self.step().await?
+            } else if let Some(time_left) = self.ready.time_left() {
+                // Records that have arrived join the batch even if no time is left.
+                timeout(time_left, self.step()).await.unwrap_or(Ok(Step::EndOfBatch))?
             } else {
-                drop(self.shared.queue.subscribe().wait_for(Queue::has_items).await);
-                let mut item = None;
-                self.shared.queue.send_modify(|queue| item = queue.pop());
-                match item {
-                    Some(Item::Records(records, lag)) => self.received = Some((records, lag)),
-                    Some(Item::Gap(first, last)) => {
-                        self.gap = Some((
-                            self.shared.group.followers.follow(&self.shard_id, At::AtSequenceNumber(first)),
-                            last,
-                        ));
-                    }
-                    Some(Item::Trimmed(gap)) => self.pass_trimmed(gap),
-                    Some(Item::Corrupt(error)) => return Err(error),
-                    Some(Item::End) => {
-                        self.check_expiry().await;
-                        return Ok(Event::ShardEnded);
-                    }
-                    None => {}
-                }
+                Step::EndOfBatch
+            };
+            match step {
+                Step::Progress => {}
+                Step::EndOfBatch => return Ok(Event::Records(self.take_batch())),
+                Step::Final(event) => return Ok(event),
             }
         }
     }
 
-    fn take_ready(&mut self) -> Option<Batch> {
-        let (ready, lag) = &mut self.ready;
-        let records = match self.shared.group.config.max_records.map(|count| count.get() as usize) {
-            _ if ready.is_empty() => return None,
-            Some(count) if count < ready.len() => ready.drain(..count).collect(),
-            _ => std::mem::take(ready).into(),
+    /// Cancel-safe.
+    async fn step(&mut self) -> Result<Step, Error> {
+        if self.received.is_some() {
+            self.unpack_received().await
+        } else if self.gap.is_some() {
+            self.read_gap().await
+        } else {
+            self.read_queue().await
+        }
+    }
+
+    async fn unpack_received(&mut self) -> Result<Step, Error> {
+        let group = &self.shared.group;
+        let deaggregate = group.config.deaggregate;
+        let stored = self.received.as_ref().map_or(&[][..], |received| &received.records[..]);
+        let has_aggregate = deaggregate && stored.iter().any(|record| aggregation::has_magic(&record.data));
+        let range = if has_aggregate { group.range(&self.shard_id).await? } else { HashKeyRange::FULL };
+        if let Some(watch) = &mut self.expiry {
+            watch.pass(&group.followers, &self.shard_id, stored).await;
+        }
+
+        let Some(Received { records: stored, lag_ms, at }) = self.received.take() else { return Ok(Step::Progress) };
+        let (mut records, dropped) =
+            if deaggregate { unpack(stored, range) } else { (stored.into_iter().map(Record::whole).collect(), 0) };
+        group.followers.client.monitor.dropped(&self.shard_id, dropped);
+        if let Some(checkpoint) = &self.initial_checkpoint {
+            records.drain(..checkpoint.count_processed(&records, deaggregate));
+        }
+        self.ready.add(records, Duration::from_millis(lag_ms), at);
+        Ok(Step::Progress)
+    }
+
+    async fn read_gap(&mut self) -> Result<Step, Error> {
+        let Some((follower, last)) = &mut self.gap else { return Ok(Step::Progress) };
+        let received = follower.next().await;
+        if received.as_ref().is_err_and(|error| matches!(error.kind(), ErrorKind::Corrupt | ErrorKind::NotFound)) {
+            // The next read fails again.
+            return if self.ready.is_empty() { self.start_over().await.map(Step::Final) } else { Ok(Step::EndOfBatch) };
+        }
+        let Some(mut message) = received? else {
+            self.gap = None;
+            return Ok(Step::Progress);
         };
+
+        let trimmed = follower.trimmed.take();
+        let is_filled = trimmed.is_some_and(|gap| numeric(&gap.last.to_string()) >= numeric(last))
+            || message.records.last().is_some_and(|end| numeric(&end.sequence_number) >= numeric(last));
+        message.records.retain(|record| numeric(&record.sequence_number) <= numeric(last));
+        self.received = Some(Received::new(message.records, message.millis_behind_latest));
+        self.gap.take_if(|_| is_filled);
+        trimmed.into_iter().for_each(|gap| self.pass_trimmed(gap));
+        Ok(Step::Progress)
+    }
+
+    async fn read_queue(&mut self) -> Result<Step, Error> {
+        drop(self.shared.queue.subscribe().wait_for(Queue::has_items).await);
+        if !self.ready.is_empty() && self.shared.queue.borrow().ends_batch() {
+            return Ok(Step::EndOfBatch);
+        }
+
+        let mut item = None;
+        self.shared.queue.send_modify(|queue| item = queue.pop());
+        match item {
+            Some(Item::Records(received)) => self.received = Some(received),
+            Some(Item::Gap(first, last)) => {
+                let follower = self.shared.group.followers.follow(&self.shard_id, At::AtSequenceNumber(first));
+                self.gap = Some((follower, last));
+            }
+            Some(Item::Trimmed(gap)) => self.pass_trimmed(gap),
+            Some(Item::Corrupt(error)) => return Err(error),
+            Some(Item::End) => {
+                self.check_expiry().await;
+                return Ok(Step::Final(Event::ShardEnded));
+            }
+            None => {}
+        }
+        Ok(Step::Progress)
+    }
+
+    fn take_batch(&mut self) -> Batch {
+        let (records, lag) = self.ready.take();
+        self.delivered.clear();
+        self.delivered.extend(records.iter().map(Record::position));
         self.shared.group.has_delivered.store(true, Ordering::Relaxed);
-        Some(Batch { shard_id: Arc::clone(&self.shard_id), records, lag: *lag })
+        Batch { shard_id: Arc::clone(&self.shard_id), records, lag }
     }
 
     /// Ends a lease whose dropped records cannot be read again. The session has passed them, so it will not report them.
@@ -296,9 +336,47 @@ impl Lease {
     }
 }
 
+impl Drop for Lease {
+    fn drop(&mut self) {
+        let queue = self.shared.queue.borrow();
+        let stored = self.shared.stored.try_lock().ok().and_then(|stored| stored.clone());
+        let done = stored.max(queue.processed.clone());
+        let unprocessed = self.delivered.iter().find(|position| Some(*position) > done.as_ref());
+        if let Some((first, last)) = unprocessed.zip(self.delivered.last())
+            && queue.stop.is_none()
+            && !queue.is_released
+        {
+            let config = &self.shared.group.config;
+            tracing::warn!(
+                shard = &*self.shard_id,
+                first = &*first.sequence_number,
+                last = &*last.sequence_number,
+                "the handler has not finished these records, so they will repeat; to skip a bad one, run \
+                 `anabranch consumer skip {} {} --force --through NUMBER`",
+                config.stream,
+                config.group
+            );
+        }
+    }
+}
+
 impl Shared {
     pub fn stop(&self, reason: Stop) {
         self.queue.send_modify(|queue| queue.stop(reason));
+    }
+
+    /// Stops a lease that the server has ended.
+    pub fn lose(&self) {
+        self.queue.send_modify(|queue| {
+            if queue.stop == Some(Stop::Handover) && !queue.is_released {
+                tracing::warn!(
+                    shard = self.id.shard_id,
+                    "the handler has outlasted its lease in a handover, so the next owner may process the same records \
+                     meanwhile; raise the lease time, or use smaller batches"
+                );
+            }
+            queue.stop(Stop::Lost);
+        });
     }
 
     /// After a pause of the process, the application can run before the session has noticed the lapse.
@@ -351,12 +429,16 @@ impl Shared {
         };
         let lease = Some(self.id.clone());
         let request = CheckpointRequest { lease, position: position.map(encode), release: release.into() };
+        if release != Release::Unspecified {
+            // The server's event about this release can overtake the response.
+            self.queue.send_modify(|queue| queue.is_released = true);
+        }
         let client = self.group.control();
         let result = client.call(request, |c, request| async move { c.groups().checkpoint(request).await }).await;
         match &result {
             Ok(_) if release != Release::Unspecified => self.stop(Stop::Lost),
             Ok(response) if response.revoked => self.stop(Stop::Handover),
-            Err(error) if error.kind() == ErrorKind::LeaseLost => self.stop(Stop::Lost),
+            Err(error) if error.kind() == ErrorKind::LeaseLost => self.lose(),
             _ => {}
         }
         result.map(drop)
@@ -395,12 +477,21 @@ impl Shared {
                 _ = &mut dropped => Release::HandOver,
                 () = tokio::time::sleep(interval.unwrap_or_default()), if interval.is_some() => Release::Unspecified,
             };
-            let result = self.store(self.processed(), release).await;
-            if let Some(error) = result.err().filter(|error| error.kind() != ErrorKind::LeaseLost) {
-                tracing::warn!(shard = self.id.shard_id, %error, "a checkpoint failed");
-                if release == Release::HandOver {
-                    // Nobody processes the shard, but the worker would keep renewing its lease.
-                    self.group.abandoned.send_replace(Some(error));
+            match self.store(self.processed(), release).await {
+                Ok(()) => {}
+                Err(error) if error.kind() == ErrorKind::LeaseLost => {
+                    let processed = self.processed();
+                    if processed > *self.stored.lock().await {
+                        let shard = self.id.shard_id.as_str();
+                        tracing::warn!(shard, "lost a lease: its records since the last checkpoint may repeat");
+                    }
+                }
+                Err(error) => {
+                    tracing::warn!(shard = self.id.shard_id, %error, "a checkpoint failed");
+                    if release == Release::HandOver {
+                        // Nobody processes the shard, but the worker would keep renewing its lease.
+                        self.group.abandoned.send_replace(Some(error));
+                    }
                 }
             }
             if release == Release::HandOver {

@@ -7,14 +7,30 @@ use crate::proto::Record;
 use crate::read_metrics::KeyWait;
 use crate::{Error, Position, TrimGap};
 use std::collections::VecDeque;
+use tokio::time::Instant;
 
 /// The memory that a record takes in addition to its data and key.
-const RECORD_OVERHEAD_BYTES: usize = 160;
+pub(super) const RECORD_OVERHEAD_BYTES: usize = 160;
+
+/// Consecutive records, from one or several events.
+#[derive(Debug, PartialEq)]
+pub(super) struct Received {
+    pub records: Vec<Record>,
+    /// The lag of the last event.
+    pub lag_ms: u64,
+    /// The time of the first event.
+    pub at: Instant,
+}
+
+impl Received {
+    pub fn new(records: Vec<Record>, lag_ms: u64) -> Self {
+        Received { records, lag_ms, at: Instant::now() }
+    }
+}
 
 #[derive(Debug, PartialEq)]
 pub(super) enum Item {
-    /// Records, and the lag in milliseconds.
-    Records(Vec<Record>, u64),
+    Records(Received),
     /// The sequence numbers of the first and the last dropped record.
     Gap(String, String),
     /// The next records are corrupt.
@@ -39,6 +55,8 @@ pub(super) struct Queue {
     pub stop: Option<Stop>,
     /// The position from `mark_processed`.
     pub processed: Option<Position>,
+    /// Set once the worker has tried to end the lease itself.
+    pub is_released: bool,
     /// Set from a key error until the next item.
     pub key_wait: Option<KeyWait>,
 }
@@ -53,20 +71,26 @@ impl Queue {
         self.bytes > bytes_max && !matches!(self.items.back(), Some(Item::Gap(..)))
     }
 
+    /// Joins consecutive records, or a handler with a cost for each call would get one event at a time and fall behind.
     pub fn push(&mut self, item: Item, bytes_max: usize) {
         self.key_wait = None;
         if self.stop.is_some() {
             return;
         }
-        let Item::Records(records, _) = &item else { return self.items.push_back(item) };
-        let (Some(first), Some(last)) = (records.first(), records.last()) else { return };
+        let Item::Records(received) = item else { return self.items.push_back(item) };
+        let Some((first, last)) = received.records.first().zip(received.records.last()) else { return };
         if let Some(Item::Gap(_, end)) = self.items.back_mut() {
             end.clone_from(&last.sequence_number);
         } else if self.bytes > bytes_max {
             self.items.push_back(Item::Gap(first.sequence_number.clone(), last.sequence_number.clone()));
         } else {
-            self.bytes += bytes(records);
-            self.items.push_back(item);
+            self.bytes += bytes(&received.records);
+            if let Some(Item::Records(waiting)) = self.items.back_mut() {
+                waiting.records.extend(received.records);
+                waiting.lag_ms = received.lag_ms;
+            } else {
+                self.items.push_back(Item::Records(received));
+            }
         }
     }
 
@@ -74,7 +98,7 @@ impl Queue {
     pub fn pop(&mut self) -> Option<Item> {
         match self.items.front()? {
             Item::End => return Some(Item::End),
-            Item::Records(records, _) => self.bytes -= bytes(records),
+            Item::Records(received) => self.bytes -= bytes(&received.records),
             Item::Gap(..) | Item::Corrupt(_) | Item::Trimmed(_) => {}
         }
         self.items.pop_front()
@@ -82,6 +106,11 @@ impl Queue {
 
     pub fn has_items(&self) -> bool {
         !self.items.is_empty()
+    }
+
+    /// Whether the next item is neither records nor a gap, so that no batch can continue across it.
+    pub fn ends_batch(&self) -> bool {
+        matches!(self.items.front(), Some(Item::Corrupt(_) | Item::Trimmed(_) | Item::End))
     }
 
     pub fn stop(&mut self, reason: Stop) {
@@ -97,6 +126,27 @@ mod tests {
     use super::*;
     use anabranch_runtime::{Random, SeededRandom};
 
+    /// Its lag is its number.
+    fn event(number: u64) -> Item {
+        let record = Record { sequence_number: number.to_string(), ..Record::default() };
+        Item::Records(Received::new(vec![record], number))
+    }
+
+    #[test]
+    fn waiting_events_are_joined_with_the_last_lag_but_not_across_another_item() {
+        let mut queue = Queue::default();
+        let corrupt = Item::Corrupt(Error::new(crate::ErrorKind::Corrupt, "a bad block"));
+        for item in [event(1), event(2), corrupt, event(3)] {
+            queue.push(item, usize::MAX);
+        }
+        let shape = |item: Item| match item {
+            Item::Records(received) => Some((received.records.len(), received.lag_ms)),
+            _ => None,
+        };
+        let shapes: Vec<_> = std::iter::from_fn(|| queue.pop()).map(shape).collect();
+        assert_eq!(shapes, [Some((2, 2)), None, Some((1, 3))]);
+    }
+
     #[test]
     fn records_and_gaps_cover_the_shard_in_order_within_the_memory_bound() {
         for seed in 0..100 {
@@ -104,19 +154,20 @@ mod tests {
             let (mut pushed, mut popped) = (0, 0);
             while pushed < 200 || queue.has_items() {
                 if pushed < 200 && random.u64() % 10 <= seed % 9 {
-                    let record = Record { sequence_number: pushed.to_string(), ..Record::default() };
-                    queue.push(Item::Records(vec![record], 0), 500);
+                    queue.push(event(pushed), 500);
                     pushed += 1;
-                    assert!(queue.items.len() <= 5, "seed {seed}");
+                    assert!(queue.items.len() <= 2 && queue.bytes <= 500 + RECORD_OVERHEAD_BYTES, "seed {seed}");
                     continue;
                 }
                 let (first, last) = match queue.pop() {
-                    Some(Item::Records(records, _)) => (records[0].sequence_number.clone(), popped.to_string()),
+                    Some(Item::Records(Received { records, .. })) => {
+                        (records[0].sequence_number.clone(), (popped + records.len() as u64 - 1).to_string())
+                    }
                     Some(Item::Gap(first, last)) => (first, last),
                     _ => continue,
                 };
                 assert_eq!(first, popped.to_string(), "seed {seed}");
-                popped = last.parse::<u32>().expect("a number") + 1;
+                popped = last.parse::<u64>().expect("a number") + 1;
             }
             assert_eq!(popped, 200, "seed {seed}");
         }

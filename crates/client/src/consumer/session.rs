@@ -2,7 +2,7 @@
 
 use super::ConsumerConfig;
 use super::lease::{Lease, Shared};
-use super::queue::{Item, Stop};
+use super::queue::{Item, Received, Stop};
 use super::tenure::Tenure;
 use crate::chunks;
 use crate::client::Pauses;
@@ -18,7 +18,7 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
@@ -38,8 +38,8 @@ const WIND_DOWN_MAX: Duration = Duration::from_secs(30);
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The listings after which a shard that is missing from them counts as expired.
 const LISTINGS_MAX: usize = 6;
-/// How long the lookup of the group may delay the first join.
-const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the listing of the groups may delay the first join.
+const LISTING_TIMEOUT: Duration = Duration::from_secs(2);
 const LAPSED: &str = "the leases could not be renewed in time; if the link is slow, raise the lease time \
                       (--lease-time, failoverTimeMillis or ConsumerConfig::lease_time)";
 
@@ -49,6 +49,8 @@ pub(super) struct Group {
     pub config: ConsumerConfig,
     /// Set whenever a lease returns records.
     pub has_delivered: AtomicBool,
+    /// The records of all leases that wait for a full batch.
+    pub waiting_bytes: Arc<AtomicUsize>,
     pub followers: Followers,
     /// Set when a dropped lease could not be handed over.
     pub abandoned: watch::Sender<Option<Error>>,
@@ -100,6 +102,11 @@ impl Group {
             lease_time: lease_time.map(|time| time.try_into().unwrap_or_default()),
         };
         let consume = |connection: Connection, request: ConsumeRequest| async move {
+            // It starts at the endpoint that has just worked. After the join, a slow lookup would use up the lease time.
+            let control = self.followers.client.detached();
+            drop(control.connect().await);
+            *self.control.lock() = control;
+
             let mut request = chunks::request::<latest::ConsumeRequest>(convert(&request));
             request.metadata_mut().insert("anabranch-report-start", tonic::metadata::MetadataValue::from_static("1"));
             let mut events = connection.latest_groups().consume(request).await?.into_inner();
@@ -111,8 +118,6 @@ impl Group {
             Ok(tonic::Response::new(Call { connection, events, membership }))
         };
         let call = self.followers.client.call(request, consume).await?;
-        // Start at the endpoint that has just worked.
-        *self.control.lock() = self.followers.client.detached();
         *self.tenure.lock() = Tenure::new(call.membership.borrow().1);
         Ok(call)
     }
@@ -154,6 +159,7 @@ pub(super) fn start(
         let group = Arc::new(Group {
             config,
             has_delivered: AtomicBool::new(false),
+            waiting_bytes: Arc::default(),
             followers,
             was_unattended,
             abandoned: watch::Sender::default(),
@@ -174,9 +180,13 @@ pub(super) fn start(
 }
 
 async fn is_unattended(client: &Client, config: &ConsumerConfig) -> bool {
+    // Connecting has its own limits, and the join needs the connection anyway.
+    if client.connect().await.is_err() {
+        return false;
+    }
     let request = proto::ListConsumerGroupsRequest { stream: stream_ref(&config.stream) };
     let listed = client.call(request, |c, request| async move { c.groups().list_consumer_groups(request).await });
-    let Ok(Ok(list)) = timeout(LOOKUP_TIMEOUT, listed).await else { return false };
+    let Ok(Ok(list)) = timeout(LISTING_TIMEOUT, listed).await else { return false };
     list.groups.iter().any(|group| group.name == config.group && group.worker_count == 0)
 }
 
@@ -239,7 +249,7 @@ impl Session {
                 },
             };
             *call = None;
-            self.leases.drain().for_each(|(_, lease)| lease.stop(Stop::Lost));
+            self.leases.drain().for_each(|(_, lease)| lease.lose());
             // A node of 0.2.0 ends the call instead of reporting one shard as unreadable.
             if error.is_key_unavailable() {
                 let _waiting = group.followers.client.monitor.wait_for_key("unknown", &error);
@@ -308,9 +318,7 @@ impl Session {
                 Some(Event::Revoked(id)) => {
                     self.leases.get(&id.epoch).iter().for_each(|lease| lease.stop(Stop::Handover))
                 }
-                Some(Event::Released(id)) => {
-                    self.leases.remove(&id.epoch).iter().for_each(|lease| lease.stop(Stop::Lost))
-                }
+                Some(Event::Released(id)) => self.leases.remove(&id.epoch).iter().for_each(|lease| lease.lose()),
                 _ => {}
             }
         }
@@ -321,7 +329,7 @@ impl Session {
         let (lease, item) = match message.event {
             Some(LatestEvent::Records(read)) => {
                 let records = chunks::records(read.records, read.packed)?;
-                (read.lease, Some(Item::Records(records, read.millis_behind_latest)))
+                (read.lease, Some(Item::Records(Received::new(records, read.millis_behind_latest))))
             }
             Some(LatestEvent::Trimmed(trimmed)) => {
                 (trimmed.lease, trimmed.gap.and_then(TrimGap::parse).map(Item::Trimmed))

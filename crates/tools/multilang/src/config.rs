@@ -6,6 +6,7 @@ use java_properties::{Line, LineContent, PropertiesIter};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read;
+use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -35,7 +36,6 @@ pub(crate) struct ProcessorConfig {
     pub arguments: Vec<String>,
     /// The start in the file. It is assumed for a shard without a checkpoint if the node does not report one.
     pub start: Start,
-    pub records_max: usize,
     /// The idle time after which the processor receives an empty batch.
     pub empty_batch_after: Option<Duration>,
     pub response_timeout: Option<Duration>,
@@ -87,6 +87,7 @@ impl Config {
         let mut consumer = ConsumerConfig::new(stream, keys.require("applicationName")?);
         consumer.start = start(&mut keys)?;
         consumer.checkpoint_interval = None;
+        consumer.max_records = NonZeroU32::new(keys.number("maxRecords", 1)?.unwrap_or(10_000));
         let failover = keys.millis("failoverTimeMillis")?;
         consumer.lease_time = failover.map(|time| time.clamp(Duration::from_secs(1), Duration::from_secs(3600)));
         if let Some(worker) = keys.take("workerId").or(keys.take("workerIdentifier")) {
@@ -120,13 +121,11 @@ fn processor(keys: &mut Properties, start: Start) -> Result<ProcessorConfig, Str
     let command = keys.require("executableName")?;
     let mut words = command.split_whitespace().map(str::to_owned);
     let idle = keys.millis("idleTimeBetweenReadsInMillis")?.unwrap_or(Duration::from_secs(1));
-    let records_max = keys.number("maxRecords", 1)?.unwrap_or(10_000);
     let warn_after = keys.number("logWarningForTaskAfterMillis", 1)?.unwrap_or(30_000);
     Ok(ProcessorConfig {
         program: words.next().unwrap_or_default(),
         arguments: words.collect(),
         start,
-        records_max: records_max as usize,
         empty_batch_after: keys.flag("callProcessRecordsEvenForEmptyRecordList")?.then_some(idle),
         response_timeout: keys.number("timeoutInSeconds", 1)?.map(|seconds| Duration::from_secs(seconds.into())),
         warn_after: Duration::from_millis(warn_after.into()),

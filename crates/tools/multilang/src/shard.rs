@@ -111,13 +111,10 @@ impl Shard<'_> {
     }
 
     async fn deliver(&mut self, batch: &Batch) -> Result<(), ProcessorError> {
-        for chunk in batch.records.chunks(self.config.records_max) {
-            let Some(last) = chunk.last().filter(|_| !self.lease.is_ending()) else { break };
-            self.progress.deliver(last.position(), last.sub_sequence_number);
-            let records = chunk.iter().map(Action::record).collect();
-            self.call(Action::ProcessRecords { records, millis_behind_latest: batch.lag.as_millis() as u64 }).await?;
-        }
-        Ok(())
+        let Some(last) = batch.records.last() else { return Ok(()) };
+        self.progress.deliver(last.position(), last.sub_sequence_number);
+        let records = batch.records.iter().map(Action::record).collect();
+        self.call(Action::ProcessRecords { records, millis_behind_latest: batch.lag.as_millis() as u64 }).await
     }
 
     /// Runs an action, and logs a warning at intervals until it ends.

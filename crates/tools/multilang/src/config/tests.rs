@@ -38,7 +38,7 @@ fn optional_keys_take_effect() {
     let second = Duration::from_secs(1);
     assert_eq!((&*consumer.stream, &*consumer.worker_name, &*client.region), ("arn", "w", "eu-west-1"));
     assert_eq!((consumer.lease_time, consumer.start), (Some(second), Start::At(UNIX_EPOCH + 60 * second)));
-    assert_eq!(processor.records_max, 7);
+    assert_eq!(consumer.max_records, NonZeroU32::new(7));
     assert_eq!((processor.empty_batch_after, processor.response_timeout), (Some(second), Some(2 * second)));
 }
 
