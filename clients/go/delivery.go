@@ -3,61 +3,74 @@ package anabranch
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	pb "anabranch/anabranchv1"
 )
 
 const listingsMax = 6
 
-func (m *membership) process(ctx context.Context, l *lease, stored []*pb.Record) error {
-	records, err := m.records(ctx, l, stored)
-	for isHeld := true; isHeld && err == nil && len(records) > 0; {
-		size := min(len(records), m.batchSize, m.batchMax)
-		batch := records[:size:size]
-		records = records[size:]
-		end := &pb.RecordPosition{SequenceNumber: batch[size-1].SequenceNumber}
-		if len(records) > 0 {
-			end.SubSequenceNumber = batch[size-1].SubSequenceNumber
+// deliver leaves a failure of the application's code in handlerErr.
+func (m *membership) deliver(ctx context.Context, l *lease, next work) error {
+	switch {
+	case next.gap != nil:
+		isHeld, err := m.enter(ctx, l)
+		if isHeld {
+			if m.handlerErr = m.reportGap(*next.gap); m.handlerErr == nil {
+				m.exit(l, next.end)
+			}
 		}
-		isHeld, err = m.deliver(ctx, l, end, size, func() error { return m.handler(batch) })
+		return err
+	case len(next.records) == 0:
+		// This is safe: the handler skips records only if their lease has ended, or if the call is given up.
+		return m.release(ctx, l, pb.Release_RELEASE_FINISH)
+	case m.takesBatches:
+		_, err := m.call(ctx, l, next.records, next.end)
+		return err
 	}
-	return err
+
+	for index := range next.records {
+		end := next.end
+		if index < len(next.records)-1 {
+			end = next.records[index].position()
+		}
+		if isDone, err := m.call(ctx, l, next.records[index:index+1], end); !isDone {
+			return err
+		}
+	}
+	return nil
 }
 
-// deliver runs the application's code under a confirmed lease, and returns whether it succeeded.
-func (m *membership) deliver(ctx context.Context, l *lease, end *pb.RecordPosition, size int, handle func() error) (bool, error) {
-	startedAt := time.Now()
-	left, err := m.enter(ctx, l)
-	if left == 0 {
+// call runs the handler under a confirmed lease, and returns whether it succeeded.
+func (m *membership) call(ctx context.Context, l *lease, batch []Record, end *pb.RecordPosition) (bool, error) {
+	if isHeld, err := m.enter(ctx, l); !isHeld {
 		return false, err
 	}
-	overrun := time.AfterFunc(left, func() {
-		const remedy = "its records may be processed again; set LeaseTime above the slowest call"
-		m.Client.Logger.Warn("the handler has outlasted its lease: "+remedy, "shard", l.Lease.ShardId)
-	})
-	defer overrun.Stop()
-	if m.handlerErr = handle(); m.handlerErr != nil {
+	first := batch[0].SequenceNumber
+	hasSucceeded := false
+	// The caller may compare the error, so the numbers go to the log. That also covers a panic.
+	defer func() {
+		if !hasSucceeded && (ctx.Err() == nil || !errors.Is(m.handlerErr, context.Canceled)) {
+			skip := fmt.Sprintf("anabranch consumer skip %s %s --force --through %s", m.Stream, m.Group, end.SequenceNumber)
+			m.Client.Logger.Error("the handler failed; to skip all records of this call, run `"+skip+"`",
+				"shard", l.Lease.ShardId, "first", first, "last", end.SequenceNumber)
+		}
+	}()
+	if m.handlerErr = m.handler(batch); m.handlerErr != nil {
 		return false, nil
 	}
+	hasSucceeded = true
 
-	took := time.Since(startedAt)
-	// A batch that outlasts its lease would otherwise repeat forever.
-	if !overrun.Stop() {
-		m.batchSize = max(int(time.Duration(size)*m.leaseTime/3/took), 1)
-	} else if size == m.batchSize && took < m.leaseTime/6 {
-		m.batchSize *= 2
-	} else if size == m.batchSize && took < m.leaseTime/2 {
-		m.batchSize += size / 8
+	if took, hasLapsed := m.exit(l, end); m.takesBatches {
+		m.batchSize.learn(len(batch), took, m.leaseTime, hasLapsed)
 	}
-	m.mutex.Lock()
-	defer m.mutex.Unlock()
-	m.busyTime += took
-	l.processed = end
-	l.isInHandler = false
 	return true, nil
+}
+
+func (r *Record) position() *pb.RecordPosition {
+	return &pb.RecordPosition{SequenceNumber: r.SequenceNumber, SubSequenceNumber: r.SubSequenceNumber}
 }
 
 func (m *membership) reportGap(gap Gap) error {

@@ -19,25 +19,27 @@ type lease struct {
 	saving   sync.Mutex // The server rejects a checkpoint that a later one has overtaken.
 
 	// The keeper's mutex guards the rest.
-	confirmedAt           time.Time // The grant confirms nothing, because it may have waited in a buffer.
-	processed, saved      *pb.RecordPosition
-	release               pb.Release
-	isInHandler, hasEnded bool
+	confirmedAt                      time.Time // The grant confirms nothing, because it may have waited in a buffer.
+	processed, saved                 *pb.RecordPosition
+	release                          pb.Release
+	isInHandler, isOverrun, hasEnded bool
 }
 
-// keeper checkpoints and renews a worker's leases, on a connection that carries no records. Only progress or a heartbeat
-// causes a renewal. A worker whose handler hangs therefore loses its shards to the others.
+// keeper checkpoints and renews a worker's leases, on a connection that carries no records. Only progress, a heartbeat
+// or a call within its limit causes a renewal. A worker whose handler hangs therefore loses its shards to the others.
 type keeper struct {
-	control link
-	wake    chan struct{}
+	control     controlLink
+	wake        chan struct{}
+	maxCallTime time.Duration
 
-	mutex        sync.Mutex
-	leases       map[uint64]*lease // Only the handler's goroutine changes the map, the member and the lease time.
-	member       *pb.Worker
-	leaseTime    time.Duration
-	renewedAt    time.Time
-	isRenewalDue bool
-	busyTime     time.Duration
+	mutex         sync.Mutex
+	leases        map[uint64]*lease // Only the handler's goroutine changes the map, the member and the lease time.
+	member        *pb.Worker
+	leaseTime     time.Duration
+	renewedAt     time.Time
+	isRenewalDue  bool
+	busyTime      time.Duration
+	callStartedAt time.Time // Set while the application's code runs.
 }
 
 func (k *keeper) locked(change func()) {
@@ -49,8 +51,13 @@ func (k *keeper) locked(change func()) {
 // Invoke makes the keeper a connection for the stubs, which gives each call a deadline.
 func (k *keeper) Invoke(ctx context.Context, method string, request, response any, _ ...grpc.CallOption) error {
 	k.mutex.Lock()
-	limited, cancel := context.WithTimeout(ctx, min(max(k.leaseTime/3, time.Second), 5*time.Second))
+	// This is short enough to leave a frozen node within the lease time.
+	timeout := min(max(k.leaseTime/3, time.Second), 5*time.Second)
 	k.mutex.Unlock()
+	if err := k.control.connect(ctx, timeout); err != nil {
+		return err
+	}
+	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return k.control.attempt(ctx, func(conn *grpc.ClientConn) error { return conn.Invoke(limited, method, request, response) })
 }
@@ -72,23 +79,53 @@ func (k *keeper) retry(ctx context.Context, attempt func(context.Context) error)
 	}
 }
 
-// enter lets the handler start with at least two thirds of the lease time, and returns the time left. It returns 0 if
-// the lease has ended.
-func (k *keeper) enter(ctx context.Context, l *lease) (time.Duration, error) {
+// enter lets the handler start with at least two thirds of the lease time left. It returns false if the lease has ended.
+func (k *keeper) enter(ctx context.Context, l *lease) (bool, error) {
 	for ctx.Err() == nil {
 		k.mutex.Lock()
-		used := age(l.confirmedAt)
 		hasEnded := l.hasEnded
-		l.isInHandler = !hasEnded && l.release == pb.Release_RELEASE_UNSPECIFIED && used < min(k.leaseTime/3, 5*time.Second)
+		isConfirmed := age(l.confirmedAt) < min(k.leaseTime/3, 5*time.Second)
+		if l.isInHandler = !hasEnded && l.release == pb.Release_RELEASE_UNSPECIFIED && isConfirmed; l.isInHandler {
+			k.callStartedAt = time.Now()
+		}
 		k.mutex.Unlock()
 		if l.isInHandler {
-			return k.leaseTime - used, nil
+			return true, nil
 		}
 		if err := k.retry(ctx, func(ctx context.Context) error { return k.checkpoint(ctx, l, true) }); err != nil || hasEnded {
-			return 0, err
+			return false, err
 		}
 	}
-	return 0, ctx.Err()
+	return false, ctx.Err()
+}
+
+// exit returns the time of the call, and whether the lease may have ended during it.
+func (k *keeper) exit(l *lease, processed *pb.RecordPosition) (took time.Duration, hasLapsed bool) {
+	k.mutex.Lock()
+	defer k.mutex.Unlock()
+	k.checkOverrun(l)
+	took = time.Since(k.callStartedAt)
+	hasLapsed = l.isOverrun
+	k.callStartedAt = time.Time{}
+	k.busyTime += took
+	l.processed = processed
+	l.isInHandler = false
+	l.isOverrun = false
+	return took, hasLapsed
+}
+
+// checkOverrun warns once if the running call may overlap the shard's next owner.
+func (k *keeper) checkOverrun(l *lease) {
+	if !l.isInHandler || l.isOverrun || age(l.confirmedAt) <= k.leaseTime {
+		return
+	}
+	l.isOverrun = true
+	remedy := "set MaxCallTime or LeaseTime above the slowest call"
+	if l.release != pb.Release_RELEASE_UNSPECIFIED {
+		remedy = "a handover waits only for LeaseTime, so set that above the slowest call"
+	}
+	const cause = "the handler has outlasted its lease, so the next owner may process the same records: "
+	k.control.client.Logger.Warn(cause+remedy, "shard", l.Lease.ShardId)
 }
 
 // checkpoint stores the progress, and confirms or releases the lease. Unless forced, it skips a lease without changes.
@@ -128,8 +165,8 @@ func (k *keeper) checkpoint(ctx context.Context, l *lease, isForced bool) error 
 }
 
 func (k *keeper) lose(l *lease) {
-	if !l.hasEnded && l.processed != l.saved && l.release == pb.Release_RELEASE_UNSPECIFIED {
-		k.control.client.Logger.Warn("lost a lease: its records since the last checkpoint will repeat", "shard", l.Lease.ShardId)
+	if !l.hasEnded && l.processed != l.saved {
+		k.control.client.Logger.Warn("lost a lease: its records since the last checkpoint may repeat", "shard", l.Lease.ShardId)
 	}
 	l.hasEnded = true
 }
@@ -146,7 +183,7 @@ func (k *keeper) dropLeases(ctx context.Context) error {
 }
 
 func (k *keeper) close(ctx context.Context) error {
-	defer k.control.close()
+	defer k.control.shutDown()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTime)
 	defer cancel()
 	if err := k.retry(ctx, k.dropLeases); err != nil || k.member == nil {
@@ -166,13 +203,19 @@ func (k *keeper) run(ctx context.Context) {
 		var calls sync.WaitGroup
 		k.mutex.Lock()
 		interval := min(k.leaseTime/6, time.Second)
+		// The last renewal lasts until the limit.
+		renewedTime := k.maxCallTime - k.leaseTime
+		isInLongCall := renewedTime > 0 && exceeds(k.callStartedAt, interval/2) && !exceeds(k.callStartedAt, renewedTime+interval)
 		// The events of a busy worker wait behind records, so only a checkpoint reveals a revoked lease in time.
-		isBusy := k.busyTime > interval/2
+		isBusy := isInLongCall || k.busyTime > interval/2
 		k.busyTime = 0
+		hasLease := false
 		for _, l := range k.leases {
+			k.checkOverrun(l)
+			hasLease = hasLease || !l.hasEnded
 			calls.Go(func() { _ = k.checkpoint(ctx, l, isBusy) })
 		}
-		if member := k.member; k.isRenewalDue {
+		if member := k.member; k.isRenewalDue || (isInLongCall && !hasLease) {
 			calls.Go(func() { k.renew(ctx, member) })
 		}
 		k.mutex.Unlock()

@@ -55,15 +55,6 @@ func (l *link) attempt(ctx context.Context, call func(*grpc.ClientConn) error) (
 	return AsError(err)
 }
 
-// prefer selects the endpoint, unless the link has a connection.
-func (l *link) prefer(endpoint int) {
-	l.mutex.Lock()
-	defer l.mutex.Unlock()
-	if l.conn == nil {
-		l.current = endpoint
-	}
-}
-
 func (l *link) reportRetry(err error) {
 	l.client.Logger.Warn(fmt.Sprintf("%s again: %s: %v", l.activity, l.client.Endpoints[l.current], AsError(err)))
 }

@@ -3,6 +3,7 @@ package anabranch
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -12,8 +13,6 @@ import (
 )
 
 const (
-	// A proxy responds to keepalive pings even if its node is frozen.
-	silenceMax = 20 * time.Second
 	// A recovery or a delayed join can also end a membership early, but not this often in a row.
 	evictionsMax        = 3
 	shortestRetentionMs = 3_600_000
@@ -23,11 +22,12 @@ const (
 type membership struct {
 	Worker
 	keeper
-	request             *pb.ConsumeRequest
-	handler             func([]Record) error
-	handlerErr          error // Kept apart, so that it is never taken for a failure of the connection.
-	batchMax, batchSize int
-	expiryCheckedAt     time.Time
+	request         *pb.ConsumeRequest
+	handler         func([]Record) error
+	handlerErr      error // Kept apart, so that it is never taken for a failure of the connection.
+	takesBatches    bool
+	batchSize       batchSize
+	expiryCheckedAt time.Time
 }
 
 func (m *membership) stayJoined(ctx context.Context) error {
@@ -72,51 +72,84 @@ func (m *membership) consume(ctx context.Context, conn *grpc.ClientConn) error {
 		return err
 	}
 	m.locked(func() { m.renewedAt = time.Now() })
+	var reading sync.WaitGroup
+	defer reading.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	call, err := pb.NewConsumerGroupsClient(conn).Consume(ctx, m.request)
-	for isFirst := true; err == nil && m.handlerErr == nil; isFirst = false {
-		silence := time.AfterFunc(m.leaseTime+silenceMax, cancel)
-		var response *pb.ConsumeResponse
-		response, err = call.Recv()
-		silence.Stop()
-		if heartbeat := response.GetHeartbeat(); heartbeat != nil {
-			m.heartbeat(heartbeat)
+	callCtx, abort := context.WithCancel(ctx)
+	defer abort()
+	call, err := pb.NewConsumerGroupsClient(conn).Consume(callCtx, m.request)
+	if err != nil {
+		return err
+	}
+
+	events := newInbox()
+	leaseTime := m.leaseTime
+	reading.Go(func() { events.read(ctx, call, leaseTime, abort) })
+	return m.serve(ctx, events)
+}
+
+// serve takes all events that have arrived before each delivery.
+func (m *membership) serve(ctx context.Context, events *inbox) (err error) {
+	waiting := newBacklog(m.MaxRecords, m.MaxWait)
+	for isFirst := true; err == nil && m.handlerErr == nil; {
+		var next event
+		hasEvent := false
+		if !waiting.isFull() {
+			next, hasEvent = events.take(ctx, waiting.dueAt)
 		}
-		if err == nil && (isFirst || response.GetRecords().GetMillisBehindLatest() > shortestRetentionMs) {
-			m.handlerErr = m.reportExpiry(ctx)
-		}
-		if err == nil && m.handlerErr == nil {
-			err = m.handle(ctx, response)
+
+		if hasEvent {
+			err = m.accept(ctx, next, waiting)
+			if err == nil && (isFirst || next.response.GetRecords().GetMillisBehindLatest() > shortestRetentionMs) {
+				isFirst = false
+				m.handlerErr = m.reportExpiry(ctx)
+			}
+		} else if l, taken := waiting.take(m.batchSize.records, time.Now()); l != nil {
+			err = m.deliver(ctx, l, taken)
 		}
 	}
 	return err
 }
 
-func (m *membership) handle(ctx context.Context, response *pb.ConsumeResponse) (err error) {
-	switch event := response.Event.(type) {
+func (m *membership) accept(ctx context.Context, next event, waiting *backlog) error {
+	switch event := next.response.GetEvent().(type) {
+	case *pb.ConsumeResponse_Heartbeat_:
+		m.heartbeat(event.Heartbeat)
 	case *pb.ConsumeResponse_Granted_:
 		m.locked(func() { m.leases[event.Granted.Lease.Epoch] = &lease{ConsumeResponse_Granted: event.Granted} })
 	case *pb.ConsumeResponse_Records_:
-		err = m.process(ctx, m.leases[event.Records.Lease.Epoch], event.Records.Records)
+		l := m.leases[event.Records.Lease.Epoch]
+		records, err := m.records(ctx, l, event.Records.Records)
+		if len(records) > 0 {
+			end := &pb.RecordPosition{SequenceNumber: records[len(records)-1].SequenceNumber}
+			waiting.add(l, work{records: records, end: end, readAt: next.readAt})
+		}
+		return err
 	case *pb.ConsumeResponse_Trimmed_:
 		gap := Gap{event.Trimmed.Lease.ShardId, event.Trimmed.Gap.LastSequenceNumber, event.Trimmed.Gap.LastArrival.AsTime()}
 		end := &pb.RecordPosition{SequenceNumber: gap.LastSequenceNumber}
-		_, err = m.deliver(ctx, m.leases[event.Trimmed.Lease.Epoch], end, 1, func() error { return m.reportGap(gap) })
-	case *pb.ConsumeResponse_Revoked:
-		err = m.release(ctx, m.leases[event.Revoked.Epoch], pb.Release_RELEASE_HAND_OVER)
+		waiting.add(m.leases[event.Trimmed.Lease.Epoch], work{gap: &gap, end: end, readAt: next.readAt})
 	case *pb.ConsumeResponse_ShardEnded:
-		// This is safe: the handler skips records only if their lease has ended, or if no further event is read.
-		err = m.release(ctx, m.leases[event.ShardEnded.Epoch], pb.Release_RELEASE_FINISH)
+		waiting.add(m.leases[event.ShardEnded.Epoch], work{readAt: next.readAt})
+	case *pb.ConsumeResponse_Revoked:
+		l := m.leases[event.Revoked.Epoch]
+		waiting.drop(l)
+		return m.release(ctx, l, pb.Release_RELEASE_HAND_OVER)
 	case *pb.ConsumeResponse_Released:
+		l := m.leases[event.Released.Epoch]
+		waiting.drop(l)
+		// The event about a release can overtake the response to its checkpoint.
+		l.saving.Lock()
+		defer l.saving.Unlock()
 		m.mutex.Lock()
 		defer m.mutex.Unlock()
-		m.lose(m.leases[event.Released.Epoch])
+		m.lose(l)
 		delete(m.leases, event.Released.Epoch)
 	case *pb.ConsumeResponse_Unreadable_:
 		m.Client.Logger.Error(event.Unreadable.Error.GetMessage())
 	}
-	return err
+	return next.err
 }
 
 func (m *membership) release(ctx context.Context, l *lease, how pb.Release) error {
@@ -136,6 +169,8 @@ func (m *membership) reportExpiry(ctx context.Context) error {
 	if err != nil && ctx.Err() == nil {
 		m.Client.Logger.Warn("cannot check for expired records", "cause", err)
 	}
+	m.locked(func() { m.callStartedAt = time.Now() })
+	defer m.locked(func() { m.callStartedAt = time.Time{} })
 	for _, gap := range described.GetGaps() {
 		if err := m.reportGap(Gap{ShardID: gap.ShardId, Until: gap.End.AsTime()}); err != nil {
 			return err

@@ -14,8 +14,7 @@ import (
 	pb "anabranch/anabranchv1"
 )
 
-// The handler's speed is unknown at first.
-const firstBatchRecords = 25
+const defaultMaxCallTime = 300 * time.Second
 
 // Record is a stored record, or a part of an aggregate.
 type Record struct {
@@ -41,36 +40,54 @@ type Worker struct {
 	Client         Client
 	Name           string          // Unique among the running workers. Default: the host's name and a random suffix.
 	Start          *pb.GroupStart  // Applies only to a new group. Default: the oldest record.
-	LeaseTime      time.Duration   // Sets the group's. A call of the handler should need less than two thirds of it.
+	LeaseTime      time.Duration   // Sets the group's. A handover waits no longer, so a call should need less than two thirds of it.
 	MaxRecords     int             // The largest batch, up to 10,000. Default: 500.
 	KeepAggregates bool            // Passes KPL's aggregates whole.
 	OnGap          func(Gap) error // An error ends Run. Default: a warning in the log.
+
+	// MaxCallTime is how long the worker keeps its shards during one call of the handler. It is never below the lease
+	// time. Default: 300 s, or the lease time if LeaseTime is set.
+	MaxCallTime time.Duration
+	// MaxWait is how long RunBatches waits for MaxRecords records of a shard. The wait ends early at the shard's end,
+	// and if 64 MiB are waiting. A stop or a handover drops the waiting records, and the next owner reads them again.
+	// Default: not at all.
+	MaxWait time.Duration
 }
 
 // Run processes records until the context ends, a call fails permanently, or the handler fails. In each case it
-// checkpoints the records whose handler has succeeded, and leaves the group. It returns nil after a clean stop.
+// checkpoints the records whose handler has succeeded, and leaves the group. It returns nil after a clean stop. It
+// returns the handler's error unchanged, and logs the shard and the sequence number.
 //
 // The handler's context ends one lease time after ctx, and at least ten seconds, so that a stop lets the current
 // call finish.
 func (w Worker) Run(ctx context.Context, handler func(context.Context, Record) error) error {
-	return w.run(ctx, 1, func(ctx context.Context, batch []Record) error { return handler(ctx, batch[0]) })
+	w.MaxWait = 0
+	return w.run(ctx, false, func(ctx context.Context, batch []Record) error { return handler(ctx, batch[0]) })
 }
 
-// RunBatches is like Run, with 1 to MaxRecords records of one shard in each call.
+// RunBatches is like Run, with the waiting records of one shard in each call, up to MaxRecords.
 func (w Worker) RunBatches(ctx context.Context, handler func(context.Context, []Record) error) error {
-	return w.run(ctx, 0, handler)
+	return w.run(ctx, true, handler)
 }
 
-func (w Worker) run(ctx context.Context, batchMax int, handler func(context.Context, []Record) error) (err error) {
+func (w Worker) run(ctx context.Context, takesBatches bool, handler func(context.Context, []Record) error) (err error) {
 	if err := w.resolve(); err != nil {
 		return err
 	}
-	lasting, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	m := &membership{Worker: w, request: w.request(), takesBatches: takesBatches}
+	m.batchSize = batchSize{records: w.MaxRecords, recordsMax: w.MaxRecords}
+	// A program that waits for large batches has chosen their size.
+	if takesBatches && w.MaxWait == 0 {
+		m.batchSize.records = min(firstBatchRecords, w.MaxRecords)
+	}
+	m.keeper = keeper{leaseTime: 10 * time.Second, maxCallTime: w.MaxCallTime, wake: make(chan struct{}, 1)}
+	m.control.link = link{client: &w.Client, activity: "calling"}
 
-	m := &membership{Worker: w, request: w.request(), batchMax: cmp.Or(batchMax, w.MaxRecords), batchSize: firstBatchRecords}
-	m.keeper = keeper{control: link{client: &w.Client, activity: "calling"}, leaseTime: 10 * time.Second, wake: make(chan struct{}, 1)}
-	defer context.AfterFunc(ctx, func() { m.locked(func() { time.AfterFunc(max(m.leaseTime, closeTime), cancel) }) })()
-	m.handler = func(batch []Record) error { return handler(lasting, batch) }
+	lasting, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	calling, cancelCall := context.WithCancel(lasting)
+	defer context.AfterFunc(ctx, func() { m.locked(func() { time.AfterFunc(max(m.leaseTime, closeTime), cancelCall) }) })()
+	m.handler = func(batch []Record) error { return handler(calling, batch) }
+
 	var keeping sync.WaitGroup
 	keeping.Go(func() { m.keeper.run(lasting) })
 	defer func() {
@@ -85,6 +102,12 @@ func (w Worker) run(ctx context.Context, batchMax int, handler func(context.Cont
 func (w *Worker) resolve() error {
 	if w.MaxRecords = cmp.Or(w.MaxRecords, 500); w.MaxRecords < 1 || w.MaxRecords > 10_000 {
 		return fmt.Errorf("MaxRecords must be 1 to 10,000, not %d", w.MaxRecords)
+	}
+	if w.MaxCallTime < 0 || w.MaxWait < 0 {
+		return fmt.Errorf("MaxCallTime %v and MaxWait %v must not be negative", w.MaxCallTime, w.MaxWait)
+	}
+	if w.LeaseTime == 0 {
+		w.MaxCallTime = cmp.Or(w.MaxCallTime, defaultMaxCallTime)
 	}
 	return w.Client.resolve()
 }

@@ -94,3 +94,43 @@ func TestOneOfTwoWorkersWithOneNameEndsWithTheCause(t *testing.T) {
 	equal(t, <-results, nil)
 	equal(t, AsError(first).Code, "DuplicateWorkerName")
 }
+
+func TestACallIsRenewedFor300SecondsUnlessTheProgramSetsOnlyTheLeaseTime(t *testing.T) {
+	for worker, limit := range map[*Worker]time.Duration{
+		{}:                       300 * time.Second,
+		{LeaseTime: time.Second}: 0,
+		{LeaseTime: time.Second, MaxCallTime: time.Hour}: time.Hour,
+	} {
+		equal(t, worker.resolve(), nil)
+		equal(t, worker.MaxCallTime, limit)
+	}
+	equal(t, (&Worker{MaxWait: -1}).resolve() != nil, true)
+}
+
+func TestALostReleaseIsReported(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 2)
+	f.put("end")
+	var log strings.Builder
+	worker := f.worker(1)
+	worker.LeaseTime = time.Second
+	worker.Client.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	equal(t, worker.resolve(), nil)
+
+	k := &keeper{leaseTime: time.Minute}
+	k.control.link = link{client: &worker.Client}
+	defer k.control.shutDown()
+	call := must(pb.NewConsumerGroupsClient(f.conn).Consume(f.ctx, worker.request()))
+	l := &lease{release: pb.Release_RELEASE_HAND_OVER}
+	for l.processed == nil {
+		if event := must(call.Recv()).GetRecords(); event != nil {
+			l.ConsumeResponse_Granted = &pb.ConsumeResponse_Granted{Lease: event.Lease}
+			l.processed = &pb.RecordPosition{SequenceNumber: event.Records[0].SequenceNumber}
+		}
+	}
+	for f.memberCount() > 0 {
+		pause(f.ctx, 0)
+	}
+	equal(t, k.checkpoint(f.ctx, l, true), nil)
+	equal(t, strings.Contains(log.String(), "since the last checkpoint may repeat"), true)
+}

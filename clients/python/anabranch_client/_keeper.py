@@ -1,6 +1,7 @@
 """Checkpoints and renews a worker's leases, on a connection that carries no records.
 
-Only progress or a heartbeat causes a renewal. A worker whose handler hangs therefore loses its shards to the others.
+Only progress, a heartbeat or a call within its limit causes a renewal. A worker whose handler hangs therefore loses its
+shards to the others.
 """
 
 import contextlib
@@ -13,9 +14,9 @@ from typing import Any
 
 from ._client import Client
 from ._clock import now, pause
+from ._control_link import ControlLink
 from ._errors import Error
 from ._lease import Lease
-from ._link import Link
 from .v1 import consumer_groups_pb2 as pb
 from .v1.consumer_groups_pb2_grpc import ConsumerGroupsStub
 
@@ -23,14 +24,21 @@ _CONCURRENT_CHECKPOINTS = 16
 _CLOSE_SECONDS = 10
 
 
+def _timeout(lease_time: float) -> float:
+    """Short enough to leave a frozen node within the lease time."""
+    return min(max(lease_time / 3, 1), 5)
+
+
 class Keeper:
-    def __init__(self, client: Client, each_round: Callable[[], None]) -> None:
+    def __init__(self, client: Client, max_call_time: float, each_round: Callable[[], None]) -> None:
         self.leases: dict[int, Lease] = {}
         self.lease_time = 10.0
         self.renewed_at = -math.inf
         self.busy_seconds = 0.0
+        self.call_started_at = math.inf
         self.is_stopping = False
-        self.link = Link(client, "calling")
+        self.link = ControlLink(client, _timeout(self.lease_time))
+        self._max_call_time = max_call_time
         self._each_round = each_round
         self._member: pb.Worker | None = None
         self._is_renewal_due = False
@@ -44,6 +52,7 @@ class Keeper:
         lease_time = heartbeat.lease_time.ToTimedelta().total_seconds()
         if lease_time != self.lease_time:
             self.lease_time = lease_time
+            self.link.timeout = _timeout(lease_time)
             self._wake.set()
 
     def enter(self, lease: Lease) -> bool:
@@ -60,7 +69,7 @@ class Keeper:
 
     def call(self, method: str, request: object, stub: type = ConsumerGroupsStub) -> Any:
         with self.link.attempt() as channel:
-            return getattr(stub(channel), method)(request, timeout=self._timeout())
+            return getattr(stub(channel), method)(request, timeout=self.link.timeout)
 
     def retry(self, attempt: Callable[[], Any], at_least_until: float = 0) -> Any:
         """Continues until the worker stops. Leases outlast an outage, so giving up earlier would repeat records."""
@@ -73,7 +82,7 @@ class Keeper:
             pause(failures)
 
     def checkpoint(self, lease: Lease) -> None:
-        lease.checkpoint(self.link, self._timeout())
+        lease.checkpoint(self.link)
         self.renewed_at = max(self.renewed_at, lease.confirmed_at)
 
     def drop_leases(self) -> None:
@@ -95,9 +104,6 @@ class Keeper:
                 if self._member:
                     self.retry(lambda: self.call("Leave", pb.LeaveRequest(worker=self._member)), deadline)
 
-    def _timeout(self) -> float:
-        return min(max(self.lease_time / 3, 1), 5)
-
     def _run(self) -> None:
         with ThreadPoolExecutor(_CONCURRENT_CHECKPOINTS, "anabranch-checkpoint") as pool:
             while not self._is_closed:
@@ -114,7 +120,11 @@ class Keeper:
         for lease in leases:
             lease.check_overrun(self.lease_time)
 
-        if self._is_renewal_due:
+        # The last renewal lasts until the limit.
+        call_seconds = now() - self.call_started_at
+        renewed_seconds = self._max_call_time - self.lease_time
+        is_in_long_call = renewed_seconds > 0 and interval / 2 < call_seconds < renewed_seconds + interval
+        if self._is_renewal_due or (is_in_long_call and all(lease.has_ended for lease in leases)):
             sent_at = now()
             with contextlib.suppress(Error):
                 self.call("Renew", pb.RenewRequest(worker=self._member))
@@ -122,7 +132,7 @@ class Keeper:
                 self.renewed_at = sent_at
 
         # The events of a busy worker wait behind records, so only a checkpoint reveals a revoked lease in time.
-        is_busy = self.busy_seconds > interval / 2
+        is_busy = is_in_long_call or self.busy_seconds > interval / 2
         self.busy_seconds = 0
         due = [lease for lease in leases if is_busy or lease.is_due()]
         try:

@@ -4,12 +4,14 @@ import math
 import threading
 
 from ._clock import now
+from ._control_link import ControlLink
 from ._errors import Error, log
-from ._link import Link
 from .v1 import consumer_groups_pb2 as pb
 from .v1.consumer_groups_pb2_grpc import ConsumerGroupsStub
 
 Position = tuple[str, int | None]
+
+_HANDOVER_REMEDY = "a handover waits only for lease_time, so set that above the slowest call"
 
 
 class Lease:
@@ -44,13 +46,18 @@ class Lease:
             self._is_in_handler = self._is_overrun = False
 
     def check_overrun(self, lease_time: float) -> bool:
+        """Returns whether the running call may overlap the shard's next owner, and warns once."""
         if self._is_in_handler and not self._is_overrun and now() - self.confirmed_at > lease_time:
             self._is_overrun = True
-            remedy = "its records may be processed again; set lease_time above the slowest call"
-            log.warning("the handler has outlasted its lease of %g s on %s: %s", lease_time, self.id.shard_id, remedy)
+            log.warning(
+                "the handler has outlasted its lease of %g s on %s, so the next owner may process the same records: %s",
+                lease_time,
+                self.id.shard_id,
+                _HANDOVER_REMEDY if self.release else "set max_call_time or lease_time above the slowest call",
+            )
         return self._is_overrun
 
-    def checkpoint(self, link: Link, timeout: float) -> None:
+    def checkpoint(self, link: ControlLink) -> None:
         """Stores the progress, and confirms or releases the lease."""
         with self._saving:
             if self.has_ended:
@@ -65,11 +72,11 @@ class Lease:
             sent_at = now()
             try:
                 with link.attempt() as channel:
-                    response = ConsumerGroupsStub(channel).Checkpoint(request, timeout=timeout)
+                    response = ConsumerGroupsStub(channel).Checkpoint(request, timeout=link.timeout)
             except Error as error:
                 if error.status != "ABORTED":
                     raise
-                self.lose()
+                self._end()
                 return
 
             with self._state:
@@ -81,6 +88,11 @@ class Lease:
                     self.confirmed_at = sent_at
 
     def lose(self) -> None:
-        if self.is_due() and not self.release:
-            log.warning("lost the lease on %s: its records since the last checkpoint will repeat", self.id.shard_id)
+        # The event about a release can overtake the response to its checkpoint.
+        with self._saving:
+            self._end()
+
+    def _end(self) -> None:
+        if not self.has_ended and self._processed != self._saved:
+            log.warning("lost the lease on %s: its records since the last checkpoint may repeat", self.id.shard_id)
         self.has_ended = True

@@ -11,7 +11,7 @@ from ._client import Client
 from ._errors import Error, call_error, log
 
 # A proxy ends a call with UNKNOWN or CANCELLED.
-_TEMPORARY = {"UNAVAILABLE", "INTERNAL", "DEADLINE_EXCEEDED", "RESOURCE_EXHAUSTED", "UNKNOWN", "CANCELLED"}
+TEMPORARY = {"UNAVAILABLE", "INTERNAL", "DEADLINE_EXCEEDED", "RESOURCE_EXHAUSTED", "UNKNOWN", "CANCELLED"}
 
 
 def stream_ref(stream: str) -> dict[str, str]:
@@ -28,13 +28,12 @@ class Link:
 
     def is_temporary(self, error: Error) -> bool:
         is_renewable = error.code == "ExpiredTokenException" and callable(self._client._credentials)
-        return error.status in _TEMPORARY or is_renewable
+        return error.status in TEMPORARY or is_renewable
 
     @contextlib.contextmanager
     def attempt(self) -> Iterator[grpc.Channel]:
         """Lends the channel, and turns the failure of a call into an `Error`."""
-        with self._lock:
-            channel = self._channel = self._channel or self._client._open(self._endpoints[0])
+        channel = self._channel or self._connect()
         try:
             yield channel
         except (grpc.RpcError, Error) as failure:
@@ -43,24 +42,26 @@ class Link:
                 if self.is_temporary(error) and channel is self._channel:
                     self.report_retry(error)
                     self._endpoints.rotate(-1)
-                    self.close()
+                    self._disconnect()
             raise error from None
         except ValueError:
             if channel is self._channel:
                 raise
             raise Error("CANCELLED", "another thread has closed the channel", "CANCELLED") from None
 
-    def prefer(self, other: "Link") -> None:
-        """Selects the endpoint of `other`, unless this link has a connection."""
-        with self._lock:
-            if not self._channel:
-                self._endpoints = other._endpoints.copy()
-
     def report_retry(self, error: Error) -> None:
         log.warning("%s again: %s: %s", self._activity, self._endpoints[0], error)
 
     def close(self) -> None:
         """Cancels the open calls, whose failures are then not reported."""
+        self._disconnect()
+
+    def _connect(self) -> grpc.Channel:
+        with self._lock:
+            self._channel = self._channel or self._client._open(self._endpoints[0])
+            return self._channel
+
+    def _disconnect(self) -> None:
         if channel := self._channel:
             self._channel = None
             channel.close()

@@ -4,21 +4,22 @@ import contextlib
 import math
 from collections.abc import Generator, Iterator, Sequence
 from datetime import UTC, datetime
-from typing import NamedTuple
 
 import grpc
 
 from ._aggregates import ALL_HASH_KEYS, MAGIC, unpack
+from ._backlog import Backlog, Delivery
+from ._batch_size import BatchSize
 from ._client import Client
 from ._clock import now, pause
 from ._errors import Error, log
+from ._inbox import Inbox
 from ._keeper import Keeper
-from ._lease import Lease, Position
+from ._lease import Lease
 from ._link import Link
 from ._records import Gap, Record
 from .v1 import consumer_groups_pb2 as pb
 from .v1 import records_pb2, streams_pb2
-from .v1.consumer_groups_pb2_grpc import ConsumerGroupsStub
 from .v1.streams_pb2_grpc import StreamsStub
 
 # A proxy responds to keepalive pings even if its node is frozen.
@@ -31,29 +32,22 @@ _EXPIRY_CHECK_SECONDS = 60
 _LISTINGS_MAX = 6
 
 
-class Delivery(NamedTuple):
-    lease: Lease
-    content: list[Record] | Gap
-    end: Position
-
-
 class Membership:
-    def __init__(self, client: Client, request: pb.ConsumeRequest, unpacks: bool) -> None:
-        self.keeper = Keeper(client, self._end_silent_call)
+    def __init__(self, client: Client, request: pb.ConsumeRequest, unpacks: bool, max_call_time: float) -> None:
+        self.keeper = Keeper(client, max_call_time, self._end_silent_call)
         self._link = Link(client, "joining")
         self._request = request
         self._unpacks = unpacks
-        self._call: grpc.Call | None = None
-        self._waiting_since = math.inf
+        self._inbox: Inbox | None = None
         self._expiry_checked_at = -math.inf
         self._evictions = 0
 
     def stop(self) -> None:
         self.keeper.is_stopping = True
-        if self._call:
-            self._call.cancel()
+        if inbox := self._inbox:
+            inbox.cancel()
 
-    def deliveries(self) -> Generator[Delivery | Gap, None, None]:
+    def deliveries(self, size: BatchSize, max_wait: float) -> Generator[Delivery | Gap, None, None]:
         failures = 0
         with contextlib.closing(self._link):
             while not self.keeper.is_stopping:
@@ -62,7 +56,7 @@ class Membership:
                 try:
                     # A new membership continues at the checkpoints.
                     self.keeper.retry(self.keeper.drop_leases)
-                    yield from self._consume()
+                    yield from self._consume(size, max_wait)
                 except Error as error:
                     if self.keeper.is_stopping:
                         return
@@ -86,55 +80,66 @@ class Membership:
         self._link.report_retry(error)
 
     def _end_silent_call(self) -> None:
-        if self._call and now() - self._waiting_since > self.keeper.lease_time + _SILENCE_SECONDS:
-            self._call.cancel()
+        if (inbox := self._inbox) and now() - inbox.waiting_since > self.keeper.lease_time + _SILENCE_SECONDS:
+            inbox.cancel()
 
-    def _events(self) -> Iterator[pb.ConsumeResponse]:
-        with self._link.attempt() as channel:
-            self.keeper.renewed_at = self._waiting_since = now()
-            self._call = call = ConsumerGroupsStub(channel).Consume(self._request)
+    def _consume(self, size: BatchSize, max_wait: float) -> Iterator[Delivery | Gap]:
+        with self._link.attempt() as channel, contextlib.closing(Inbox(channel, self._request)) as inbox:
+            self._inbox = inbox
             try:
-                while not self.keeper.is_stopping:
-                    self._waiting_since = now()
-                    event = next(call)
-                    self._waiting_since = math.inf
-                    yield event
-            except StopIteration:
-                raise Error("UNAVAILABLE", "the server ended the call", "UNAVAILABLE") from None
+                yield from self._deliver(inbox, Backlog(self._request.max_records, max_wait), size)
             except grpc.RpcError:
                 if not self.keeper.is_stopping:
                     raise
 
-    def _consume(self) -> Iterator[Delivery | Gap]:
-        leases = self.keeper.leases
-        for index, event in enumerate(self._events()):
-            if event.HasField("heartbeat"):
-                self.keeper.heartbeat(event.heartbeat)
-            if index == 0 or event.records.millis_behind_latest > _SHORTEST_RETENTION_MS:
-                yield from self._expiry_gaps()
+    def _deliver(self, inbox: Inbox, backlog: Backlog, size: BatchSize) -> Iterator[Delivery | Gap]:
+        """Takes all events that have arrived before each delivery."""
+        keeper = self.keeper
+        keeper.renewed_at = now()
+        is_first = True
+        while not keeper.is_stopping:
+            if not backlog.is_full() and (taken := inbox.take(backlog.due_at - now())):
+                event, read_at = taken
+                self._accept(event, read_at, backlog)
+                if is_first or event.records.millis_behind_latest > _SHORTEST_RETENTION_MS:
+                    is_first = False
+                    yield from self._expiry_gaps()
+            elif delivery := backlog.take(size.records, now()):
+                if delivery.content is None:
+                    # The handler skips records only if their lease has ended, or if the worker stops.
+                    self._release(delivery.lease, pb.RELEASE_FINISH)
+                else:
+                    yield delivery
+                if delivery.lease.has_ended:
+                    backlog.drop(delivery.lease)
 
-            match event.WhichOneof("event"):
-                case "granted":
-                    leases[event.granted.lease.epoch] = Lease(event.granted)
-                case "records" if not (lease := leases[event.records.lease.epoch]).has_ended:
-                    stored = event.records.records
-                    yield Delivery(lease, list(self._records(lease, stored)), (stored[-1].sequence_number, None))
-                case "trimmed":
-                    lease = leases[event.trimmed.lease.epoch]
-                    last = event.trimmed.gap.last_sequence_number
-                    gap = Gap(lease.id.shard_id, event.trimmed.gap.last_arrival.ToDatetime(UTC), last)
-                    yield Delivery(lease, gap, (last, None))
-                case "revoked":
-                    self._release(leases[event.revoked.epoch], pb.RELEASE_HAND_OVER)
-                case "shard_ended":
-                    self._release(leases[event.shard_ended.epoch], pb.RELEASE_FINISH)
-                case "released":
-                    leases.pop(event.released.epoch).lose()
-                case "unreadable":
-                    log.error("%s", event.unreadable.error.message)
+    def _accept(self, event: pb.ConsumeResponse, read_at: float, backlog: Backlog) -> None:
+        leases = self.keeper.leases
+        match event.WhichOneof("event"):
+            case "records" if not (lease := leases[event.records.lease.epoch]).has_ended:
+                if records := list(self._records(lease, stored := event.records.records)):
+                    backlog.add(lease, records, (stored[-1].sequence_number, None), read_at)
+            case "heartbeat":
+                self.keeper.heartbeat(event.heartbeat)
+            case "granted":
+                leases[event.granted.lease.epoch] = Lease(event.granted)
+            case "trimmed":
+                lease = leases[event.trimmed.lease.epoch]
+                last = event.trimmed.gap.last_sequence_number
+                gap = Gap(lease.id.shard_id, event.trimmed.gap.last_arrival.ToDatetime(UTC), last)
+                backlog.add(lease, gap, (last, None), read_at)
+            case "shard_ended":
+                backlog.add(leases[event.shard_ended.epoch], None, ("", None), read_at)
+            case "revoked":
+                backlog.drop(lease := leases[event.revoked.epoch])
+                self._release(lease, pb.RELEASE_HAND_OVER)
+            case "released":
+                backlog.drop(lease := leases.pop(event.released.epoch))
+                lease.lose()
+            case "unreadable":
+                log.error("%s", event.unreadable.error.message)
 
     def _release(self, lease: Lease, release: pb.Release) -> None:
-        # FINISH is safe: the handler skips records only if their lease has ended, or if no further event is read.
         lease.release = release
         self.keeper.retry(lambda: self.keeper.checkpoint(lease))
 

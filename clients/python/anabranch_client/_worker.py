@@ -1,12 +1,14 @@
 """The worker's interface, and the calls of its handler."""
 
 import contextlib
+import math
 import secrets
 import socket
 from collections.abc import Callable
 from datetime import datetime, timedelta
 from typing import Any, Literal
 
+from ._batch_size import FIRST_RECORDS, BatchSize
 from ._client import Client, claim_process
 from ._clock import now
 from ._errors import Error, log
@@ -16,15 +18,20 @@ from ._membership import Membership
 from ._records import Gap, Record
 from .v1 import consumer_groups_pb2 as pb
 
-# The handler's speed is unknown at first.
-_FIRST_BATCH_RECORDS = 25
+_MAX_CALL_TIME = 300
 
 
 class Worker:
     """A member of a consumer group. It calls its handler in the thread of `run`, in order for each shard.
 
     `name` must be unique among the running workers. `start` applies only to a new group. `lease_time` sets the seconds
-    for the whole group, and a call of the handler should need less than two thirds of them.
+    for the whole group. A handover waits no longer, so a call of the handler should need less than two thirds of them.
+
+    The worker keeps its shards during a call of up to `max_call_time` seconds, and at least for the lease time. The
+    default is 300, or the lease time if `lease_time` is set.
+
+    `run_batches` waits up to `max_wait` seconds for `max_records` records of a shard. The wait ends early at the shard's
+    end, and if 64 MiB are waiting. A stop or a handover drops the waiting records, and the next owner reads them again.
     """
 
     def __init__(
@@ -36,12 +43,19 @@ class Worker:
         name: str | None = None,
         start: Literal["oldest", "latest"] | datetime = "oldest",
         lease_time: float | None = None,
+        max_call_time: float | None = None,
         max_records: int = 500,
+        max_wait: float = 0,
         unpack_aggregates: bool = True,
         on_gap: Callable[[Gap], object] = log.warning,
     ) -> None:
         if not 1 <= max_records <= 10_000:
             raise ValueError(f"max_records must be 1 to 10,000, not {max_records}")
+        if max_call_time is None:
+            max_call_time = _MAX_CALL_TIME if lease_time is None else 0
+        for setting, seconds in (("max_call_time", max_call_time), ("max_wait", max_wait)):
+            if not seconds >= 0:
+                raise ValueError(f"{setting} must be 0 or more seconds, not {seconds}")
         if not (start.tzinfo if isinstance(start, datetime) else start in ("oldest", "latest")):
             raise ValueError(f'start must be "oldest", "latest" or a datetime with a time zone, not {start!r}')
         self._request = pb.ConsumeRequest(
@@ -51,41 +65,68 @@ class Worker:
             lease_time=None if lease_time is None else timedelta(seconds=lease_time),
             max_records=max_records,
         )
-        self._membership = Membership(client or Client(), self._request, unpack_aggregates)
+        self._membership = Membership(client or Client(), self._request, unpack_aggregates, max_call_time)
         self._keeper = self._membership.keeper
         self._on_gap = on_gap
-        self._batch_records = _FIRST_BATCH_RECORDS
+        self._max_wait = max_wait
+        self._stream = stream
 
     def run(self, handler: Callable[[Record], object]) -> None:
         """Processes records until `stop`, a permanent `Error`, or an exception from the handler, which it raises.
 
-        In each case it checkpoints the records whose handler has returned, and leaves the group.
+        In each case it checkpoints the records whose handler has returned, and leaves the group. A note on the
+        handler's exception names the shard and the sequence number.
         """
-        self._run(lambda records: handler(records[0]), 1)
+        keeper = self._keeper
+        size = BatchSize(self._request.max_records, self._request.max_records)
+
+        def process(lease: Lease, records: list[Record], end: Position) -> None:
+            last = records[-1]
+            for record in records:
+                position = end if record is last else (record.sequence_number, record.sub_sequence_number)
+                if self._call(lease, handler, record, record, record) is None:
+                    return
+                lease.check_overrun(keeper.lease_time)
+                lease.exit(position)
+
+        self._run(process, size, 0)
 
     def run_batches(self, handler: Callable[[list[Record]], object]) -> None:
-        """Like `run`, with 1 to `max_records` records of one shard in each call."""
-        self._run(handler, self._request.max_records)
+        """Like `run`, with the waiting records of one shard in each call, up to `max_records`."""
+        keeper = self._keeper
+        records_max = self._request.max_records
+        # A program that waits for large batches has chosen their size.
+        size = BatchSize(records_max if self._max_wait else FIRST_RECORDS, records_max)
+
+        def process(lease: Lease, records: list[Record], end: Position) -> None:
+            count = len(records)
+            seconds = self._call(lease, handler, records, records[0], records[-1])
+            if seconds is not None:
+                size.learn(count, seconds, keeper.lease_time, lease.check_overrun(keeper.lease_time))
+                lease.exit(end)
+
+        self._run(process, size, self._max_wait)
 
     def stop(self) -> None:
         """Lets `run` return after the current call of the handler. Any thread or signal handler may call it."""
         self._membership.stop()
 
-    def _run(self, handler: Callable[[list[Record]], object], records_max: int) -> None:
+    def _run(self, process: Callable[[Lease, list[Record], Position], None], size: BatchSize, max_wait: float) -> None:
         claim_process()
         if self._keeper.thread.ident:
             raise RuntimeError("a worker runs only once: create another one")
         self._request.worker_name = self._request.worker_name or f"{socket.gethostname()[:64]}-{secrets.token_hex(6)}"
         self._keeper.thread.start()
         try:
-            with contextlib.closing(self._membership.deliveries()) as deliveries:
+            with contextlib.closing(self._membership.deliveries(size, max_wait)) as deliveries:
                 for delivery in deliveries:
                     if isinstance(delivery, Gap):
-                        self._on_gap(delivery)
-                    elif isinstance(delivery.content, Gap):
-                        self._call(delivery.lease, self._on_gap, delivery.content, delivery.end)
-                    else:
-                        self._process(delivery.lease, handler, delivery.content, delivery.end, records_max)
+                        self._timed(self._on_gap, delivery)
+                    elif isinstance(delivery.content, list):
+                        process(delivery.lease, delivery.content, delivery.end)
+                    elif self._keeper.enter(delivery.lease):
+                        self._timed(self._on_gap, delivery.content)
+                        delivery.lease.exit(delivery.end)
         except BaseException as exception:
             try:
                 self._keeper.close()
@@ -94,32 +135,30 @@ class Worker:
             raise
         self._keeper.close()
 
-    def _process(
-        self, lease: Lease, handler: Callable[[Any], object], records: list[Record], end: Position, records_max: int
-    ) -> None:
-        done = 0
-        while done < len(records):
-            batch = records[done : done + min(records_max, self._batch_records)]
-            done += len(batch)
-            position = end if done == len(records) else (batch[-1].sequence_number, batch[-1].sub_sequence_number)
-            if not self._call(lease, handler, batch, position, len(batch)):
-                return
+    def _call(
+        self, lease: Lease, handler: Callable[[Any], object], content: Any, first: Record, last: Record
+    ) -> float | None:
+        """Returns the seconds of the call, or `None` if the lease has ended or the worker stops."""
+        if not self._keeper.enter(lease):
+            return None
+        try:
+            return self._timed(handler, content)
+        except Exception as exception:
+            numbers = " to ".join(dict.fromkeys([first.sequence_number, last.sequence_number]))
+            skip = f"anabranch consumer skip {self._stream} {self._request.group.name} --force --through"
+            exception.add_note(f"The handler failed in {first.shard_id}, at {numbers}.")
+            exception.add_note(f"To skip all records of this call, run `{skip} {last.sequence_number}`.")
+            raise
 
-    def _call(self, lease: Lease, handler: Callable[[Any], object], content: Any, end: Position, size: int = 1) -> bool:
+    def _timed(self, handler: Callable[[Any], object], content: Any) -> float:
         keeper = self._keeper
-        started_at = now()
-        if not keeper.enter(lease):
-            return False
-        result = handler(content)
-        if hasattr(result, "__await__"):
-            raise TypeError("a handler must finish its work before it returns: wrap an async one in asyncio.run")
-
+        keeper.call_started_at = started_at = now()
+        try:
+            result = handler(content)
+        finally:
+            keeper.call_started_at = math.inf
+        if result is not None and hasattr(result, "__await__"):
+            raise TypeError("a handler must finish its work before it returns: call an async one in an asyncio.Runner")
         seconds = now() - started_at
         keeper.busy_seconds += seconds
-        # A batch that outlasts its lease would otherwise repeat forever.
-        if lease.check_overrun(keeper.lease_time):
-            self._batch_records = max(int(size * keeper.lease_time / 3 / seconds), 1)
-        elif size == self._batch_records and seconds < keeper.lease_time / 2:
-            self._batch_records += size if seconds < keeper.lease_time / 6 else size // 8
-        lease.exit(end)
-        return True
+        return seconds

@@ -2,6 +2,7 @@
 
 import threading
 from concurrent.futures import ThreadPoolExecutor, as_completed
+from contextlib import closing
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -117,3 +118,27 @@ def a_new_group_can_start_at_a_time(client, stream, worker):
 def batches_start_small_and_grow_for_a_fast_handler(client, stream, worker):
     _put(client, stream, *[b"record"] * 199, b"end")
     assert [len(batch) for batch in _batches(worker())] == [25, 50, 100, 25]
+
+
+def a_lost_release_is_reported(node, client, stream, caplog):
+    _put(client, stream, b"end")
+    messages = library.v1.consumer_groups_pb2
+    request = pb.ConsumeRequest(group={"stream": {"name": stream}, "name": "group"}, lease_time={"seconds": 1})
+    events = consumer_groups(node.api).Consume(request, timeout=CALL_SECONDS_MAX)
+    batch = next(event.records for event in events if event.HasField("records"))
+    wait_until(lambda: not _members(node, stream), "the expiry")
+
+    granted = messages.ConsumeResponse.Granted(lease=messages.Lease.FromString(batch.lease.SerializeToString()))
+    lease = library._lease.Lease(granted)
+    lease.exit((batch.records[0].sequence_number, None))
+    lease.release = messages.RELEASE_HAND_OVER
+    with closing(library._control_link.ControlLink(library.Client(node.api), CALL_SECONDS_MAX)) as link:
+        lease.checkpoint(link)
+    assert "since the last checkpoint may repeat" in caplog.text
+
+
+@pytest.mark.parametrize("setting", ["max_wait", "max_call_time"])
+def a_time_that_is_negative_or_no_number_is_rejected(worker, setting):
+    for seconds in (-1, float("nan")):
+        with pytest.raises(ValueError, match=f"{setting} must be 0 or more seconds"):
+            worker(**{setting: seconds})

@@ -1,0 +1,93 @@
+package anabranch
+
+import (
+	"math/rand/v2"
+	"strconv"
+	"testing"
+	"time"
+
+	pb "anabranch/anabranchv1"
+)
+
+func numbered(first, count, size int, readAt time.Time) work {
+	added := work{readAt: readAt, end: &pb.RecordPosition{SequenceNumber: strconv.Itoa(first + count - 1)}}
+	for number := first; number < first+count; number++ {
+		added.records = append(added.records, Record{SequenceNumber: strconv.Itoa(number), Data: make([]byte, size), Arrival: readAt})
+	}
+	return added
+}
+
+func TestEachShardIsDeliveredInOrderInTimeAndNeverJoinedAcrossAGap(t *testing.T) {
+	for seed := range uint64(100) {
+		chance := rand.New(rand.NewPCG(seed, 0))
+		maxWait := time.Duration(seed%2) * 20 * time.Second
+		waiting := newBacklog(10, maxWait)
+		leases := []*lease{{}, {}, {}}
+		added := map[*lease]int{}
+		taken := map[*lease]int{}
+		gaps := map[*lease]map[int]bool{leases[0]: {}, leases[1]: {}, leases[2]: {}}
+		for second := range int64(220) {
+			now := time.Unix(second, 0)
+			if l := leases[chance.IntN(3)]; second < 200 && chance.IntN(20) == 0 {
+				waiting.add(l, work{gap: &Gap{}, end: &pb.RecordPosition{SequenceNumber: strconv.Itoa(added[l])}, readAt: now})
+				gaps[l][added[l]] = true
+				added[l]++
+			} else if second < 200 {
+				count := 1 + chance.IntN(12)
+				waiting.add(l, numbered(added[l], count, 0, now))
+				added[l] += count
+			}
+
+			for l, next := waiting.take(10, now); l != nil; l, next = waiting.take(10, now) {
+				for _, record := range next.records {
+					equal(t, record.SequenceNumber, strconv.Itoa(taken[l]))
+					taken[l]++
+				}
+				if next.gap != nil {
+					taken[l]++
+				} else {
+					waited := now.Sub(next.records[0].Arrival)
+					equal(t, len(next.records) <= 10 && waited <= maxWait, true)
+					equal(t, len(next.records) == 10 || waited == maxWait || gaps[l][taken[l]], true)
+				}
+				equal(t, next.end.SequenceNumber, strconv.Itoa(taken[l]-1))
+			}
+		}
+		equal(t, taken, added)
+		equal(t, waiting.size, 0)
+	}
+}
+
+func TestTheLargestBatchStopsWaitingWhenMemoryIsShort(t *testing.T) {
+	now := time.Now()
+	waiting := newBacklog(1000, time.Minute)
+	next := func() *lease {
+		l, _ := waiting.take(1000, now)
+		return l
+	}
+	small := &lease{}
+	large := &lease{}
+	waiting.add(small, numbered(0, 1, 1<<20, now))
+	waiting.add(large, numbered(0, 62, 1<<20, now))
+	equal(t, next(), nil)
+	waiting.add(small, numbered(1, 1, 1<<20, now))
+	equal(t, next() == large, true)
+	equal(t, next(), nil)
+}
+
+func TestBatchesShrinkToFitTheLeaseTimeUnlessThatSavesNoTime(t *testing.T) {
+	const leaseTime = 10 * time.Second
+	sizes := func(callSeconds, recordSeconds int, isRenewed bool) (sizes []int) {
+		size := batchSize{records: 25, recordsMax: 500}
+		for range 8 {
+			sizes = append(sizes, size.records)
+			took := time.Duration(callSeconds+size.records*recordSeconds) * time.Second
+			size.learn(size.records, took, leaseTime, !isRenewed && took > leaseTime)
+		}
+		return sizes
+	}
+	equal(t, sizes(0, 1, true)[:3], []int{25, 3, 3})
+	equal(t, sizes(0, 12, true), []int{25, 1, 1, 1, 1, 1, 1, 1})
+	equal(t, sizes(12, 0, true), []int{25, 6, 25, 50, 100, 200, 400, 500})
+	equal(t, sizes(12, 0, false), []int{25, 6, 1, 1, 1, 1, 1, 1})
+}

@@ -1,0 +1,123 @@
+"""The received records that the handler has not got yet. It joins them into batches, and chooses the next shard."""
+
+import math
+import operator
+from collections import deque
+from typing import NamedTuple
+
+from ._lease import Lease, Position
+from ._records import Gap, Record
+
+_RECORD_OVERHEAD_BYTES = 400
+_BYTES_MAX = 8 << 20
+_WAITING_BYTES_MAX = 64 << 20
+_DATA = operator.attrgetter("data")
+
+
+class Delivery(NamedTuple):
+    """Without content, the shard has ended, and the handler has had all its records."""
+
+    lease: Lease
+    content: list[Record] | Gap | None
+    end: Position
+
+
+class _Event(NamedTuple):
+    content: list[Record] | Gap | None
+    end: Position
+    size: int
+    read_at: float
+
+
+class _Shard:
+    def __init__(self) -> None:
+        self.events: deque[_Event] = deque()
+        self.size = 0
+        self.records = 0
+        # The gaps and the shard's end. No batch continues across one, so the records before it do not wait.
+        self.breaks = 0
+
+
+def _size(records: list[Record]) -> int:
+    return sum(map(len, map(_DATA, records))) + len(records) * _RECORD_OVERHEAD_BYTES
+
+
+class Backlog:
+    def __init__(self, max_records: int, max_wait: float) -> None:
+        self._max_records = max_records
+        self._max_wait = max_wait
+        self._size_max = _WAITING_BYTES_MAX if max_wait else _BYTES_MAX
+        self._size = 0
+        self._shards: dict[Lease, _Shard] = {}
+        # `take` returns nothing before this time. It saves a pass over all shards for each event.
+        self.due_at = math.inf
+
+    def is_full(self) -> bool:
+        return self._size > self._size_max
+
+    def add(self, lease: Lease, content: list[Record] | Gap | None, end: Position, read_at: float) -> None:
+        shard = self._shards.get(lease) or self._shards.setdefault(lease, _Shard())
+        if isinstance(content, list):
+            size = _size(content)
+            shard.records += len(content)
+        else:
+            size = 0
+            shard.breaks += 1
+        shard.events.append(_Event(content, end, size, read_at))
+        shard.size += size
+        self._size += size
+        self.due_at = min(self.due_at, read_at if self.is_full() else self._due_at(shard))
+
+    def drop(self, lease: Lease) -> None:
+        if shard := self._shards.pop(lease, None):
+            self._size -= shard.size
+
+    def take(self, records_max: int, time: float) -> Delivery | None:
+        """Serves the oldest records that need not wait. If memory is short, the largest batch stops waiting."""
+        if time < self.due_at:
+            return None
+        shards = self._shards
+        due = [lease for lease in shards if self._due_at(shards[lease]) <= time] if self._max_wait else shards
+        if due:
+            lease = min(due, key=lambda lease: shards[lease].events[0].read_at)
+        elif self.is_full():
+            lease = max(shards, key=lambda lease: shards[lease].size)
+        else:
+            self.due_at = min(map(self._due_at, shards.values()), default=math.inf)
+            return None
+
+        shard = shards[lease]
+        if isinstance(shard.events[0].content, list):
+            delivery = Delivery(lease, *self._join(shard, records_max))
+        else:
+            event = shard.events.popleft()
+            shard.breaks -= 1
+            delivery = Delivery(lease, event.content, event.end)
+        if not shard.events:
+            self.drop(lease)
+        if not shards:
+            self.due_at = math.inf
+        return delivery
+
+    def _due_at(self, shard: _Shard) -> float:
+        is_complete = shard.breaks or shard.records >= self._max_records
+        return shard.events[0].read_at + (0 if is_complete else self._max_wait)
+
+    def _join(self, shard: _Shard, records_max: int) -> tuple[list[Record], Position]:
+        batch: list[Record] = []
+        events = shard.events
+        while events and len(batch) < records_max and isinstance(records := events[0].content, list):
+            _, end, size, read_at = events.popleft()
+            count = records_max - len(batch)
+            if count < len(records):
+                rest = records[count:]
+                records = records[:count]
+                rest_size = size - _size(records)
+                events.appendleft(_Event(rest, end, rest_size, read_at))
+                end = (records[-1].sequence_number, records[-1].sub_sequence_number)
+                size -= rest_size
+            batch += records
+            shard.size -= size
+            self._size -= size
+        shard.records -= len(batch)
+        return batch, end

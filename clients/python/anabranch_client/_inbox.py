@@ -1,0 +1,72 @@
+"""Reads the events of a Consume call while the handler works, because gRPC cannot report which ones have arrived."""
+
+import math
+import queue
+import threading
+
+import grpc
+
+from ._clock import now
+from ._errors import Error
+from .v1 import consumer_groups_pb2 as pb
+
+_BYTES_MAX = 2 << 20
+_EVENT_OVERHEAD_BYTES = 150
+
+
+class Inbox:
+    def __init__(self, channel: grpc.Channel, request: pb.ConsumeRequest) -> None:
+        # The events stay encoded, which gives their size without a copy.
+        self._call = channel.unary_stream("/anabranch.v1.ConsumerGroups/Consume")(request.SerializeToString())
+        self.waiting_since = now()
+        self._events: queue.SimpleQueue[tuple[bytes | Exception, float]] = queue.SimpleQueue()
+        # Each counter has one writer.
+        self._read_bytes = self._taken_bytes = 0
+        self._has_space = threading.Event()
+        self._is_closed = False
+        self._thread = threading.Thread(target=self._read, name="anabranch-events", daemon=True)
+        self._thread.start()
+
+    def take(self, timeout: float) -> tuple[pb.ConsumeResponse, float] | None:
+        """Returns the next event and when it was read, or `None` after `timeout`. It raises the end of the call."""
+        if timeout <= 0 and self._events.empty():
+            return None
+        try:
+            event, read_at = self._events.get(timeout=None if timeout > threading.TIMEOUT_MAX else max(timeout, 0))
+        except queue.Empty:
+            return None
+        if isinstance(event, Exception):
+            raise event
+
+        taken_before = self._taken_bytes
+        self._taken_bytes += len(event) + _EVENT_OVERHEAD_BYTES
+        if self._read_bytes - taken_before > _BYTES_MAX:
+            self._has_space.set()
+        return pb.ConsumeResponse.FromString(event), read_at
+
+    def cancel(self) -> None:
+        """Any thread or signal handler may call it."""
+        self._call.cancel()
+
+    def close(self) -> None:
+        self._is_closed = True
+        self._has_space.set()
+        self.cancel()
+        self._thread.join()
+
+    def _read(self) -> None:
+        end: Exception = Error("UNAVAILABLE", "the server ended the call", "UNAVAILABLE")
+        try:
+            for event in self._call:
+                self.waiting_since = read_at = now()
+                self._read_bytes += len(event) + _EVENT_OVERHEAD_BYTES
+                self._events.put((event, read_at))
+                while self._read_bytes - self._taken_bytes > _BYTES_MAX and not self._is_closed:
+                    self.waiting_since = math.inf
+                    self._has_space.wait()
+                    self._has_space.clear()
+                    self.waiting_since = now()
+        except grpc.RpcError as error:
+            end = error
+        finally:
+            self._events.put((end, now()))
