@@ -8,6 +8,8 @@ import time
 from contextlib import contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
+import proxies
+import pytest
 from triggers import texts
 
 PIPE_BYTES = 4096
@@ -37,12 +39,23 @@ def _drain(source, output, delay_ms):
         os.close(descriptor)
 
 
+@contextmanager
+def distant_node(api, round_trip_ms):
+    """Yields an endpoint for the node."""
+    if proxies.lacking():
+        pytest.skip(proxies.lacking())
+    with proxies.Proxy() as proxy:
+        address = proxy.door(1, api.removeprefix("http://"))
+        proxy.shape(round_trip_ms=round_trip_ms)
+        yield f"http://{address}"
+
+
 class _Server(ThreadingHTTPServer):
     request_queue_size = 128
 
 
 @contextmanager
-def slow_webhook(output, delay_ms, fails_at):
+def slow_webhook(output, delay_ms, call_ms, fails_at):
     """Yields the URL for a trigger. A batch fails whole."""
 
     class Handler(BaseHTTPRequestHandler):
@@ -51,7 +64,7 @@ def slow_webhook(output, delay_ms, fails_at):
             if fails_at not in lines:
                 with output.open("ab", buffering=0) as file:
                     file.write("".join(f"{line}\n" for line in lines).encode())
-                time.sleep(len(lines) * delay_ms / 1000)
+                time.sleep((call_ms + len(lines) * delay_ms) / 1000)
             with suppress(ConnectionError):
                 self.send_response_only(500 if fails_at in lines else 200)
                 self.end_headers()

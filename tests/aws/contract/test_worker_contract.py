@@ -40,9 +40,9 @@ def _add_a_worker(group, delay_ms):
     def is_shared():
         return sum(shard.owner == "worker-2" for shard in group.describe().shards) == group.stream.shards // 2
 
-    group.start(delay_ms)
+    group.start(delay_ms=delay_ms)
     group.wait_for_more(20)
-    group.start(delay_ms)
+    group.start(delay_ms=delay_ms)
     group.wait_for(lambda: len(group.describe().workers) == 2, "both workers")
     # After the lease time, the server would move the shards without the first worker.
     group.wait_for(is_shared, "the handover", seconds=LEASE_SECONDS - 1)

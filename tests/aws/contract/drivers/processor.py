@@ -1,4 +1,4 @@
-"""A processor for `anabranch multilang`: `processor.py OUTPUT DELAY_MS [FAILING_DATA_IN_HEX]`."""
+"""A processor for `anabranch multilang`: `processor.py OUTPUT DELAY_MS CALL_MS [FAILING_DATA_IN_HEX]`."""
 
 import base64
 import json
@@ -10,7 +10,7 @@ def send(**message):
     print(json.dumps(message), flush=True)
 
 
-def main(output, delay_ms, failing=None):
+def main(output, delay_ms, call_ms, failing=None):
     while line := sys.stdin.readline():
         message = json.loads(line)
         batch = [base64.b64decode(record["data"]) for record in message.get("records", [])]
@@ -18,7 +18,8 @@ def main(output, delay_ms, failing=None):
             sys.exit("the handler failed")
         with open(output, "ab", buffering=0) as file:
             file.write(b"".join(data + b"\n" for data in batch))
-        time.sleep(len(batch) * int(delay_ms) / 1000)
+        if batch:
+            time.sleep((int(call_ms) + len(batch) * int(delay_ms)) / 1000)
 
         if message["action"] in ("processRecords", "shardEnded", "shutdownRequested"):
             send(action="checkpoint", sequenceNumber=None, subSequenceNumber=None)

@@ -1,14 +1,15 @@
-// Prints each record's data: `worker STREAM GROUP NAME LEASE_SECONDS DELAY_MS [FAIL_PREFIX]`.
+// Prints each record's data: `worker STREAM GROUP NAME [SETTING=VALUE]...`.
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"log"
 	"os"
 	"os/signal"
+	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -16,23 +17,52 @@ import (
 )
 
 func main() {
-	leaseTime, leaseErr := time.ParseDuration(os.Args[4] + "s")
-	delay, delayErr := time.ParseDuration(os.Args[5] + "ms")
-	if err := errors.Join(leaseErr, delayErr); err != nil {
-		log.Fatal(err)
+	settings := map[string]string{}
+	for _, setting := range os.Args[4:] {
+		key, value, _ := strings.Cut(setting, "=")
+		settings[key] = value
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
-	defer stop()
+	number := func(key string) time.Duration {
+		value, _ := strconv.Atoi(settings[key])
+		return time.Duration(value)
+	}
+	worker := anabranch.Worker{
+		Stream:      os.Args[1],
+		Group:       os.Args[2],
+		Name:        os.Args[3],
+		LeaseTime:   number("lease_seconds") * time.Second,
+		MaxCallTime: number("max_call_seconds") * time.Second,
+		MaxRecords:  int(number("max_records")),
+		MaxWait:     number("wait_seconds") * time.Second,
+	}
 
-	worker := anabranch.Worker{Stream: os.Args[1], Group: os.Args[2], Name: os.Args[3], LeaseTime: leaseTime}
-	err := worker.Run(ctx, func(_ context.Context, record anabranch.Record) error {
-		if len(os.Args) > 6 && bytes.HasPrefix(record.Data, []byte(os.Args[6])) {
+	handle := func(_ context.Context, record anabranch.Record) error {
+		if string(record.Data) == settings["fails_at"] {
 			return errors.New("the handler failed")
 		}
-		time.Sleep(delay)
+		time.Sleep(number("delay_ms") * time.Millisecond)
 		_, err := fmt.Printf("%s\n", record.Data)
 		return err
-	})
+	}
+	handleBatch := func(ctx context.Context, records []anabranch.Record) error {
+		fmt.Fprintf(os.Stderr, "call of %d\n", len(records))
+		time.Sleep(number("call_ms") * time.Millisecond)
+		for _, record := range records {
+			if err := handle(ctx, record); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	var err error
+	if settings["call_ms"] == "" {
+		err = worker.Run(ctx, handle)
+	} else {
+		err = worker.RunBatches(ctx, handleBatch)
+	}
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -1,0 +1,112 @@
+"""Handlers with a cost for each call, calls that outlast the lease time, and calls that fail."""
+
+import re
+
+import pytest
+from driver_programs import LIBRARIES, each
+from numbered_stream import check_once_in_order
+from worker_group import BATCH_WORKERS, CORE_WORKERS, GROUP, LEASE_SECONDS, WORKERS
+
+LAG_SECONDS_MAX = 5
+# They run one call at a time, and limit it.
+SERIAL_WORKERS = ["python", "go"]
+
+
+@each(CORE_WORKERS, slow=BATCH_WORKERS)
+def a_handler_with_a_cost_for_each_call_keeps_up_with_a_trickle(new_stream, workers_of):
+    stream = new_stream(2)
+    group = workers_of(stream)
+    group.start(call_ms=200, max_records=500)
+    group.wait_for_owners()
+    stream.trickle(120)
+    group.wait_for_all(seconds=LAG_SECONDS_MAX)
+    group.finish()
+
+
+@each(slow=WORKERS)
+def a_handler_of_twelve_seconds_keeps_its_lease_with_the_default_settings(new_stream, workers_of):
+    stream = new_stream()
+    # Each record fills the pipe of `consume`.
+    stream.fill(2, size=3000)
+    group = workers_of(stream)
+    group.start(delay_ms=12_000, lease_seconds=None)
+    epochs = group.wait_for_owners()
+    group.wait_for(lambda: group.checkpoints() == [list(stream.stored())[-1]], "the last checkpoint")
+    assert group.epochs() == epochs
+    group.finish()
+    assert "outlasted" not in group.log.read_text()
+
+
+@each(slow=LIBRARIES)
+def a_crash_during_a_long_call_is_noticed_within_the_lease_time(new_stream, workers_of):
+    stream = new_stream()
+    stream.fill(1)
+    group = workers_of(stream)
+    worker = group.start(call_ms=600_000, lease_seconds=None)
+    group.wait_for(group.calls, "the call")
+    worker.kill()
+    group.exit_code(worker)
+    group.wait_for(lambda: not group.describe().workers, "the expiry", seconds=LEASE_SECONDS + 3)
+
+
+@each(slow=SERIAL_WORKERS)
+@pytest.mark.parametrize(("max_call_seconds", "held_seconds"), [(8, 8), (1, 2), (None, 2)])
+def a_hung_handler_holds_its_shards_for_its_limit_or_the_lease_time(
+    new_stream, workers_of, max_call_seconds, held_seconds
+):
+    stream = new_stream(2)
+    stream.fill(1)
+    group = workers_of(stream)
+    group.start(call_ms=600_000, lease_seconds=2, max_call_seconds=max_call_seconds)
+    group.wait_for(group.calls, "the call")
+    group.hold_for(held_seconds - 1.5)
+    group.wait_for(lambda: not group.describe().workers, "the expiry", seconds=4.5)
+    group.wait_for(lambda: "outlasted its lease" in group.log.read_text(), "the warning")
+
+
+@each(slow=[*LIBRARIES, *BATCH_WORKERS])
+def a_handover_waits_only_for_the_lease_time_and_the_long_call_is_reported(new_stream, workers_of, kind):
+    stream = new_stream(2)
+    group = workers_of(stream)
+    limit = {"max_call_seconds": 300} if kind in SERIAL_WORKERS else {}
+    group.start(call_ms=50_000, lease_seconds=3, **limit)
+    group.wait_for_owners()
+
+    # Only a call on the shard that moves can overlap, and a first handover shows which one that is.
+    other = group.start(lease_seconds=3)
+    [moved] = group.wait_for(lambda: [s for s in group.describe().shards if s.owner == "worker-2"], "the handover")
+    other.terminate()
+    assert group.exit_code(other) == 0
+    group.wait_for_owners()
+    assert "outlasted" not in group.log.read_text()
+
+    [line] = stream.next_lines(1)
+    hash_key = "0" if moved.shard_id.endswith("0") else str(2**128 - 1)
+    stream.kinesis.put_record(StreamName=stream.name, PartitionKey="key", ExplicitHashKey=hash_key, Data=line)
+    group.wait_for(lambda: group.calls() or group.processed(), "the call")
+    group.start(lease_seconds=3)
+    group.wait_for(lambda: any(group.checkpoints()), "the next owner", seconds=20)
+    warning = group.wait_for(lambda: re.search(".*outlasted its lease.*", group.log.read_text()), "the warning")[0]
+    assert moved.shard_id in warning and "handover" in warning and "next owner" in warning
+
+
+@each(LIBRARIES, slow=BATCH_WORKERS)
+def a_failed_handler_is_reported_with_the_number_that_skips_its_record(new_stream, workers_of, kind):
+    stream = new_stream()
+    stream.fill(10)
+    stored = list(stream.stored())
+    group = workers_of(stream)
+    failing = group.start(fails_at=stream.lines[5].decode(), max_records=1 if kind in BATCH_WORKERS else None)
+    if kind == "trigger":
+        group.wait_for(lambda: "an invocation failed" in group.log.read_text(), "the failure")
+        group.stop()
+    else:
+        assert group.exit_code(failing) == 1
+
+    log = group.log.read_text()
+    assert "shardId-000000000000" in log
+    assert next(number for number in stored if number in log) == stored[5]
+    stream.commands.output("consumer", "skip", stream.name, GROUP, "--force", "--through", stored[5])
+    group.start()
+    group.wait_for(lambda: stream.lines[-1] in group.processed(), "the last record")
+    check_once_in_order(group.processed(), stream.lines[:5] + stream.lines[6:])
