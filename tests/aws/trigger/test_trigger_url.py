@@ -9,6 +9,8 @@ from aws_lambda_powertools.utilities.parser import parse
 from aws_lambda_powertools.utilities.parser.models import KinesisDataStreamModel
 from data_commands import SECONDS_MAX, is_in_order_per_key, numbered
 from iam_roles import openssl
+from name_server import NameServer, by_name
+from node import binary
 from triggers import Endpoint, Triggers, texts
 
 # Only a full batch starts.
@@ -235,3 +237,16 @@ def invalid_settings_are_rejected_before_the_group_is_created(triggers, endpoint
     ]:
         assert cause in triggers.commands.error("trigger", stream, "--group=app", *options, code=code)
     assert triggers.commands.json("consumer", "ls", stream) == {"groups": []}
+
+
+@pytest.mark.slow
+def the_timeout_starts_only_when_a_slow_lookup_has_ended(triggers, endpoint, stream, tmp_path):
+    triggers.put("a")
+    with NameServer(tmp_path, delay_seconds=4) as names:
+        endpoint.listen()
+        options = ["--group=app", "--timeout=3", NO_RETRY, by_name(endpoint.option)]
+        worker = triggers.spawn(names.command(binary(), "trigger", stream, *options))
+        call = endpoint.next()
+        assert call.respond() == ["a"]
+        worker.wait(lambda: triggers.checkpoint() == call.numbers[0])
+    assert "WARN" not in worker.stderr.read_text()

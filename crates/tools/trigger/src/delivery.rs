@@ -87,7 +87,8 @@ impl Delivery {
         metrics::records("processed").increment(failure.as_ref().map_or(items.len(), |(index, _)| *index) as u64);
         let Some((index, error)) = failure else { return Outcome::Finished(items.len()) };
         let first = &*items[index].position.sequence_number;
-        tracing::warn!(shard, first, records = items.len() - index, %error, "an invocation failed");
+        let last = &*items[items.len() - 1].position.sequence_number;
+        tracing::warn!(shard, first, last, records = items.len() - index, %error, "an invocation failed");
         Outcome::Failed(index, error)
     }
 }

@@ -4,22 +4,26 @@ use super::{InvokeError, excerpt, read_body};
 use crate::Config;
 use crate::config::PAYLOAD_BYTES_MAX;
 use crate::invoke_api::{self, Failure};
-use anabranch_https::{HttpsClient, HttpsOptions, ResponseFuture, RootCertStore};
+use anabranch_https::{HttpsClient, HttpsOptions, Incoming, RootCertStore};
 use anabranch_https::{add_system_roots, counted, read_roots, read_until_close, root_cause};
-use anabranch_runtime::Progress;
+use anabranch_runtime::{BUFFER_DRAIN_MAX, Progress, transfer_time};
 use bytes::Bytes;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, TRANSFER_ENCODING};
-use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Uri};
+use hyper_util::client::legacy::connect::capture_connection;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 /// Shorter than the keep-alive time of common servers, so that no event meets a closing connection.
 const IDLE_TIME: Duration = Duration::from_secs(1);
 const PROBE_TIME: Duration = Duration::from_secs(5);
+/// Covers the lookup and TLS. Each silent name server takes 5 s.
+const CONNECT_TIME: Duration = Duration::from_secs(15);
+const TCP_HANDSHAKE_TIME: Duration = Duration::from_secs(5);
 /// Exceeds the longest timeout of a function, with the time for the transfer.
 const EMULATOR_CALL_TIME: Duration = Duration::from_secs(1000);
 /// The statuses that blame the event. Others, such as 404 and 503, would reject every batch of the stream.
@@ -37,6 +41,11 @@ pub(crate) struct Endpoint {
 
 /// The outer error means that the event was sent, but no complete response arrived.
 type Posted = Result<Result<Bytes, InvokeError>, String>;
+
+enum SendFailure {
+    NoConnection(String),
+    Broken(String),
+}
 
 impl Endpoint {
     pub fn new(url: &Uri, headers: &HeaderMap, ca_file: Option<PathBuf>, config: &Config) -> Result<Self, String> {
@@ -57,8 +66,7 @@ impl Endpoint {
 
         let options = HttpsOptions {
             ca_file,
-            // A host that drops packets must fail as unreachable, before the invocation times out.
-            connect_timeout: Some(PROBE_TIME.min(timeout / 2)),
+            connect_timeout: Some(TCP_HANDSHAKE_TIME),
             idle_time: Some(IDLE_TIME),
             ..HttpsOptions::default()
         };
@@ -105,17 +113,17 @@ impl Endpoint {
         };
         // A frozen server, or a proxy without a backend, treats every request like this.
         let url = invoke_api::probe_url(&self.url).unwrap_or_else(|| self.url.clone());
-        match timeout(PROBE_TIME, self.send(Method::OPTIONS, url, Vec::new())).await {
+        let probe = Progress::new(PROBE_TIME);
+        match probe.limit(self.send(Method::OPTIONS, url, Bytes::new(), &probe)).await {
             Ok(Ok(response)) if !matches!(response.status().as_u16(), 502..=504) => Err(failure),
             _ => Err(InvokeError::Unavailable("the URL responds neither to the event nor to OPTIONS".to_owned())),
         }
     }
 
     async fn post(&self, event: Bytes, progress: &Progress) -> Posted {
-        let (head, body) = match self.send(Method::POST, self.url.clone(), progress.upload(&[event])).await {
+        let (head, body) = match self.send(Method::POST, self.url.clone(), event, progress).await {
             Ok(response) => response.into_parts(),
-            Err(error) if error.is_connect() => {
-                let cause = root_cause(&error);
+            Err(SendFailure::NoConnection(cause)) => {
                 let hint = if cause.contains("UnknownIssuer") {
                     TRUST_HINT
                 } else if cause.contains("CaUsedAsEndEntity") {
@@ -125,7 +133,7 @@ impl Endpoint {
                 };
                 return Ok(Err(InvokeError::Unavailable(format!("cannot connect to the URL: {cause}{hint}"))));
             }
-            Err(error) => return Err(root_cause(&error)),
+            Err(SendFailure::Broken(cause)) => return Err(cause),
         };
         let body = counted(body, |bytes| progress.received(bytes));
         let is_framed = head.headers.contains_key(CONTENT_LENGTH) || head.headers.contains_key(TRANSFER_ENCODING);
@@ -163,11 +171,39 @@ impl Endpoint {
         })
     }
 
-    fn send(&self, method: Method, url: Uri, body: Vec<Bytes>) -> ResponseFuture {
-        let mut request = Request::new(body);
+    /// Starts the time of `progress` once there is a connection, because the handler cannot work before that.
+    async fn send(
+        &self,
+        method: Method,
+        url: Uri,
+        body: Bytes,
+        progress: &Progress,
+    ) -> Result<Response<Incoming>, SendFailure> {
+        let drain = transfer_time(body.len()).min(BUFFER_DRAIN_MAX);
+        let mut request = Request::new(progress.upload(&[body]));
         *request.method_mut() = method;
         *request.uri_mut() = url;
         *request.headers_mut() = self.headers.clone();
-        self.client.send(request)
+        let mut connection = capture_connection(&mut request);
+        let connected = async { connection.wait_for_connection_metadata().await.is_some() };
+
+        progress.restart_after(CONNECT_TIME);
+        let mut response = self.client.send(request);
+        let early = tokio::select! {
+            biased;
+            result = &mut response => Some(result),
+            true = connected => None,
+            () = sleep(CONNECT_TIME) => return Err(SendFailure::NoConnection(format!("no response in {CONNECT_TIME:?}"))),
+        };
+        progress.restart_after(drain);
+
+        let result = match early {
+            Some(result) => result,
+            None => response.await,
+        };
+        result.map_err(|error| {
+            let failure = if error.is_connect() { SendFailure::NoConnection } else { SendFailure::Broken };
+            failure(root_cause(&error))
+        })
     }
 }
