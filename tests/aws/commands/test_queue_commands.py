@@ -151,3 +151,19 @@ def a_channel_reports_its_delivery_and_keeps_its_waiting_records(run, store):
     assert store.numbers("/lake/good/") == list(range(20))
     run.output("channel", "delete", "archive")
     assert run.json("channel", "ls") == {"channels": []}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("options", [[], ["--visibility-timeout=2s"]], ids=["the queue's", "its own"])
+def records_stay_hidden_beyond_their_timeout_while_a_slow_pipe_blocks_them(run, options):
+    run.output("queue", "create", "jobs", "--stream=orders", f"--visibility-timeout={'10m' if options else '2s'}")
+    lines = [f"{number} ".ljust(100_000, "x").encode() for number in range(5)]
+    run.output("put", "orders", "--key=k", stdin=b"\n".join(lines))
+    wait_until(lambda: _counts(run) == (5, 0, 0), "the records")
+
+    blocked = run.start("queue", "receive", "jobs", "--count=5", "--ack", *options)
+    wait_until(lambda: _counts(run) == (0, 5, 0), "the delivery")
+    assert run.output("queue", "receive", "jobs", "--wait=6s") == b""
+    output, log = blocked.communicate(timeout=SECONDS_MAX)
+    assert (sorted(output.splitlines()), log, blocked.returncode) == (lines, b"", 0)
+    assert _counts(run) == (0, 0, 0)

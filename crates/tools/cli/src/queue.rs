@@ -4,6 +4,7 @@ mod dead;
 mod describe;
 mod receive;
 mod settle;
+mod visibility;
 
 use crate::Connection;
 use crate::args::Listing;

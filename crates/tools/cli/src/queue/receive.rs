@@ -1,6 +1,7 @@
 //! `anabranch queue receive`.
 
 use super::settle::{Outcome, settle};
+use super::visibility::Visibility;
 use super::{QueueName, VISIBILITY_SECONDS_MAX, describe};
 use crate::attachment::time_text;
 use crate::output::note;
@@ -16,7 +17,7 @@ use serde::Serialize;
 use std::collections::HashSet;
 use std::time::Duration;
 
-/// Small, because the records' timeouts run while a slow reader of the output blocks them.
+/// Small, because a slow reader of the output keeps these records from other workers.
 const RECORDS_PER_CALL: u64 = 100;
 
 #[derive(Debug, Args)]
@@ -62,6 +63,7 @@ pub(super) async fn run(client: &Client, args: ReceiveArgs) -> anyhow::Result<()
     let wanted = args.count.unwrap_or(if args.follow { u64::MAX } else { 1 });
     let (mut received, mut unacknowledged) = (0_u64, HashSet::new());
     let mut last_error = None;
+    let mut visibility = Visibility::new(client, &arn, args.visibility_timeout, &stop);
     while received < wanted && !stop.is_cancelled() {
         let request = ReceiveQueueRecordsRequest {
             queue_arn: arn.clone(),
@@ -89,8 +91,9 @@ pub(super) async fn run(client: &Client, args: ReceiveArgs) -> anyhow::Result<()
             break;
         }
         received += records.len() as u64;
-        let printed = print(&mut printer, &records, !args.ack).await;
         let handles: Vec<_> = records.iter().map(|record| record.receipt_handle.clone()).collect();
+        let printing = print(&mut printer, &records, !args.ack);
+        let printed = if args.ack { visibility.extend_during(&handles, printing).await } else { printing.await };
         if args.ack {
             let settled = settle(client, &arn, Outcome::Acknowledge, &handles[..printed]).await;
             let continues = args.follow && received < wanted && !stop.is_cancelled();

@@ -1,6 +1,7 @@
-//! Ends deliveries by their receipt handles.
+//! Ends or extends deliveries by their receipt handles.
 
 use super::BATCH_MAX;
+use super::receive::span;
 use crate::output::counted;
 use anabranch_client::proto::*;
 use anabranch_client::{Client, Error};
@@ -14,6 +15,8 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 pub(super) enum Outcome {
     Acknowledge,
     Release,
+    /// Hides the records for this many seconds from now.
+    Extend(u32),
     RestoreDead,
     DiscardDead,
     ReleaseDead,
@@ -59,8 +62,8 @@ async fn send(
             client.call($request, |c, it| async move { c.queue_records().$method(it).await }).await?.failed
         };
     }
-    let release =
-        |receipt_handle: String| VisibilityChange { receipt_handle, visibility_timeout: Some(Default::default()) };
+    let seconds = if let Outcome::Extend(seconds) = outcome { seconds } else { 0 };
+    let change = |receipt_handle: String| VisibilityChange { receipt_handle, visibility_timeout: span(seconds) };
     Ok(match outcome {
         Outcome::Acknowledge => {
             call!(acknowledge_queue_records, AcknowledgeQueueRecordsRequest { queue_arn, receipt_handles })
@@ -73,12 +76,12 @@ async fn send(
             acknowledge_dead_letter_queue_records,
             AcknowledgeDeadLetterQueueRecordsRequest { queue_arn, receipt_handles }
         ),
-        Outcome::Release => {
-            let entries = receipt_handles.into_iter().map(release).collect();
+        Outcome::Release | Outcome::Extend(_) => {
+            let entries = receipt_handles.into_iter().map(change).collect();
             call!(update_queue_records_visibility, UpdateQueueRecordsVisibilityRequest { queue_arn, entries })
         }
         Outcome::ReleaseDead => {
-            let entries = receipt_handles.into_iter().map(release).collect();
+            let entries = receipt_handles.into_iter().map(change).collect();
             call!(
                 update_dead_letter_queue_records_visibility,
                 UpdateDeadLetterQueueRecordsVisibilityRequest { queue_arn, entries }
