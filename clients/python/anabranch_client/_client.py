@@ -105,7 +105,7 @@ class Client:
     def _read_ca_file(self) -> None:
         self._roots = _certificates(Path(self._ca_file)) if self._ca_file else None
 
-    def _open(self, endpoint: str) -> grpc.Channel:
+    def _open(self, endpoint: str, *extra_options: tuple[str, int]) -> grpc.Channel:
         claim_process()
         target = self._targets[endpoint]
         is_tls = endpoint.startswith("https://")
@@ -116,7 +116,7 @@ class Client:
                 return {}
             return basic(keys) if is_tls and not self._always_sign else signed(keys, self._region, target, method)
 
-        options = [*_OPTIONS, ("grpc.default_authority", target)]
+        options = [*_OPTIONS, *extra_options, ("grpc.default_authority", target)]
         if is_tls:
             # The file may have new authorities. While it is being replaced, the earlier ones stay.
             with contextlib.suppress(ValueError):

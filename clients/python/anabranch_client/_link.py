@@ -19,9 +19,10 @@ def stream_ref(stream: str) -> dict[str, str]:
 
 
 class Link:
-    def __init__(self, client: Client, activity: str) -> None:
+    def __init__(self, client: Client, activity: str, *options: tuple[str, int]) -> None:
         self._client = client
         self._activity = activity
+        self._options = options
         self._endpoints = deque(client.endpoints)
         self._channel: grpc.Channel | None = None
         self._lock = threading.Lock()
@@ -58,7 +59,7 @@ class Link:
 
     def _connect(self) -> grpc.Channel:
         with self._lock:
-            self._channel = self._channel or self._client._open(self._endpoints[0])
+            self._channel = self._channel or self._client._open(self._endpoints[0], *self._options)
             return self._channel
 
     def _disconnect(self) -> None:
