@@ -1,0 +1,113 @@
+"""Runs the programs of docs/guides/handlers.md as they are printed."""
+
+import json
+import re
+import socket
+import sqlite3
+import subprocess
+import sys
+from contextlib import ExitStack, closing
+from pathlib import Path
+
+import programs
+import pytest
+from cluster import PATIENCE_SECONDS, wait_until
+from data_commands import Commands
+from node import binary
+from python_library import FOLDER
+
+PAGE = (programs.ROOT / "docs/guides/handlers.md").read_text()
+FIRST_PAYMENT = b'{"account": "ann", "cents": 250}'
+
+
+def _payments(count):
+    return [b'{"account": "ann", "cents": %d}' % cents for cents in range(count)]
+
+
+class _Guide(ExitStack):
+    def __init__(self, api, folder):
+        super().__init__()
+        self.commands = Commands(api, PYTHONPATH=str(FOLDER))
+        self.folder = folder
+
+    def create_streams(self):
+        [script] = re.findall("```sh\n(.*?)```", PAGE, re.DOTALL)
+        environment = self.commands.environment | {"PATH": str(Path(binary()).parent)}
+        programs.run("/bin/sh", "-ec", script, env=environment)
+        for stream in ("payments", "payments-dead"):
+            self.callback(self.commands.output, "stream", "delete", stream)
+
+    def put(self, lines, *options):
+        self.commands.output("put", "payments", "--key=ann", *options, stdin=b"\n".join(lines))
+
+    def start(self, heading, **variables):
+        code = re.search("```python\n(.*?)```", PAGE.split(f"\n## {heading}\n")[1], re.DOTALL)[1]
+        place = {"cwd": self.folder, "env": self.commands.environment | variables}
+        process = self.enter_context(subprocess.Popen([sys.executable, "-c", code], stdout=subprocess.PIPE, **place))
+        self.callback(process.kill)
+        return process
+
+
+def _stop(process):
+    process.terminate()
+    assert process.wait(PATIENCE_SECONDS) == 0
+
+
+@pytest.fixture
+def guide(node, tmp_path):
+    with _Guide(node.api, tmp_path) as guide:
+        guide.create_streams()
+        yield guide
+
+
+def the_loader_writes_a_full_batch_as_one_file(guide, tmp_path):
+    lines = _payments(10_500)
+    guide.put(lines, "--aggregate")
+    loader = guide.start("Load one large batch a minute")
+    wait_until(lambda: list(tmp_path.glob("*.jsonl")), "the file")
+    _stop(loader)
+    [file] = tmp_path.glob("*.jsonl")
+    assert file.read_bytes().splitlines() == [FIRST_PAYMENT, *lines[:9_999]]
+
+
+def the_database_books_each_record_once_although_all_arrive_again(guide, tmp_path):
+    def book_until(cents):
+        def balance():
+            with closing(sqlite3.connect(tmp_path / "accounts.db", timeout=PATIENCE_SECONDS)) as database:
+                has_table = database.execute("SELECT 1 FROM sqlite_master WHERE name = 'balances'").fetchone()
+                return (has_table and database.execute("SELECT sum(cents) FROM balances").fetchone()[0]) or 0
+
+        worker = guide.start("Write to a database exactly once")
+        wait_until(lambda: balance() >= cents, "the balance")
+        _stop(worker)
+        assert balance() == cents
+
+    guide.put(_payments(100), "--aggregate")
+    book_until(250 + sum(range(100)))
+    guide.commands.output("consumer", "reset", "payments", "accounts", "--from=start")
+    guide.put([json.dumps({"account": "ann", "cents": 7}).encode()])
+    book_until(250 + sum(range(100)) + 7)
+
+
+def the_async_handler_keeps_its_connection_across_calls(guide):
+    with socket.create_server(("127.0.0.1", 0)) as ledger:
+        ledger.settimeout(PATIENCE_SECONDS)
+        forwarder = guide.start("Use asyncio", LEDGER_PORT=str(ledger.getsockname()[1]))
+        connection, _ = ledger.accept()
+    connection.settimeout(PATIENCE_SECONDS)
+    with connection, connection.makefile("rb") as lines:
+        assert lines.readline() == FIRST_PAYMENT + b"\n"
+        connection.sendall(b"ok\n")
+        guide.put([b"second"])
+        assert lines.readline() == b"second\n"
+        connection.sendall(b"ok\n")
+        _stop(forwarder)
+
+
+def bad_records_become_dead_letters_and_the_shard_continues(guide):
+    bad = [b"not JSON", b"[]", b"{}"]
+    guide.put([*bad, b'{"cents": 3}'])
+    worker = guide.start("Set bad records aside")
+    assert [worker.stdout.readline() for _ in range(2)] == [b"250\n", b"3\n"]
+    _stop(worker)
+    assert guide.commands.output("tail", "payments-dead", "--from=start", "--exit-at-end").splitlines() == bad
