@@ -1,4 +1,8 @@
-"""One producer, with the same controls for every kind."""
+"""One producer, with the same controls for every kind.
+
+With `RETRY_SECONDS`, a library's driver acts as a web service. Each line is a request, which flushes in a thread of its
+own, and then prints `flushed` or `failed MESSAGE`. At the end of its input, it exits without closing the producer.
+"""
 
 import json
 import subprocess
@@ -14,13 +18,14 @@ PRODUCERS = CORE_PRODUCERS + SERVICES
 
 
 class ProducerProgram(Processes):
-    def start(self, source=None):
-        """`source` is the stream that a mirror copies."""
+    def start(self, source=None, retry_seconds=None, wrap=lambda *command: command):
+        """`source` is the stream that a mirror copies. `wrap` can put the command into another."""
         self.source = source
+        self.retry_seconds = retry_seconds
         self.input = self.folder / "input.txt"
         self.output = self.folder / "results"
         with self.output.open("wb") as output:
-            self.process = self.spawn(self._command(), stdin=subprocess.PIPE, stdout=output)
+            self.process = self.spawn(wrap(*self._command()), stdin=subprocess.PIPE, stdout=output)
         return self
 
     def _command(self):
@@ -30,9 +35,9 @@ class ProducerProgram(Processes):
             return [binary(), "agent", "--config", self._configure_agent()]
         if self.kind == "mirror":
             source = [self.source.name, "--source", self.source.api]
-            target = ["--target", self.stream.endpoints.split(",")[0], "--target-stream", self.stream.name]
+            target = ["--target", self.stream.endpoints, "--target-stream", self.stream.name]
             return [binary(), "mirror", "run", *source, *target, "--state", self.folder / "state", "--take-over"]
-        return [*driver(self.kind, "producer"), self.stream.name]
+        return [*driver(self.kind, "producer"), self.stream.name, *filter(None, [self.retry_seconds])]
 
     def _configure_agent(self):
         flow = {
@@ -69,6 +74,13 @@ class ProducerProgram(Processes):
 
     def results(self):
         return [line.split() for line in self.output.read_text().splitlines()]
+
+    def request(self, count=1, **shape):
+        """Returns the responses of a service to `count` concurrent requests."""
+        before = len(self.results())
+        self.write(count, **shape)
+        self.wait_for(lambda: len(self.results()) == before + count, "the responses")
+        return [" ".join(words) for words in self.results()[before:]]
 
     def finish(self):
         """Checks that each record is stored once, in the order of its key, and where the producer reports it."""

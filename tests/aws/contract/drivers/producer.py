@@ -1,17 +1,23 @@
-"""Puts each input line under its first word, and then prints the results: `producer.py STREAM`."""
+"""Puts each input line under its first word: `producer.py STREAM [RETRY_SECONDS]`. See producer_program.py."""
 
+import os
 import sys
+import threading
 
 from anabranch_client import Error, Producer
 
 
-def main(stream):
+def put(producer, line):
+    data = line.removesuffix(b"\n")
+    return producer.put(data.partition(b" ")[0].decode(), data)
+
+
+def put_all(stream):
     results = []
     try:
         with Producer(stream) as producer:
             for line in sys.stdin.buffer:
-                data = line.removesuffix(b"\n")
-                results.append(producer.put(data.partition(b" ")[0].decode(), data))
+                results.append(put(producer, line))
     except Error as error:
         sys.exit(str(error))
     finally:
@@ -19,5 +25,29 @@ def main(stream):
             print(f"failed {result.exception()}" if result.exception() else "stored " + " ".join(result.result()))
 
 
+def report(line):
+    os.write(sys.stdout.fileno(), f"{line}\n".encode())
+
+
+def flush(producer):
+    try:
+        producer.flush()
+    except Error as error:
+        report(f"failed {error}")
+    else:
+        report("flushed")
+
+
+def serve(stream, retry_seconds):
+    producer = Producer(stream, retry_timeout=int(retry_seconds))
+    for line in sys.stdin.buffer:
+        try:
+            put(producer, line)
+        except Error as error:
+            report(f"failed {error}")
+        else:
+            threading.Thread(target=flush, args=[producer], daemon=True).start()
+
+
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    (serve if sys.argv[2:] else put_all)(*sys.argv[1:])

@@ -1,4 +1,4 @@
-// Puts each input line under its first word, and then prints the results: `producer STREAM`.
+// Puts each input line under its first word: `producer STREAM [RETRY_SECONDS]`. See producer_program.py.
 package main
 
 import (
@@ -9,23 +9,45 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"time"
 
 	"anabranch"
 )
 
+var ctx = context.Background()
+
 func main() {
-	ctx := context.Background()
-	producer, err := anabranch.NewProducer(os.Args[1], anabranch.ProducerOptions{})
+	var options anabranch.ProducerOptions
+	var err error
+	run := putAll
+	if len(os.Args) > 2 {
+		run = serve
+		options.RetryTimeout, err = time.ParseDuration(os.Args[2] + "s")
+		check(err)
+	}
+	producer, err := anabranch.NewProducer(os.Args[1], options)
+	check(err)
+	lines := bufio.NewScanner(os.Stdin)
+	lines.Buffer(nil, 11<<20)
+	check(run(producer, lines))
+}
+
+func check(err error) {
 	if err != nil {
 		log.Fatal(err)
 	}
+}
+
+func put(producer *anabranch.Producer, line []byte) (*anabranch.Result, error) {
+	key, _, _ := bytes.Cut(line, []byte(" "))
+	return producer.Put(ctx, string(key), line)
+}
+
+func putAll(producer *anabranch.Producer, lines *bufio.Scanner) (err error) {
 	var results []*anabranch.Result
-	lines := bufio.NewScanner(os.Stdin)
-	lines.Buffer(nil, 11<<20)
 	for err == nil && lines.Scan() {
-		key, _, _ := bytes.Cut(lines.Bytes(), []byte(" "))
 		var result *anabranch.Result
-		if result, err = producer.Put(ctx, string(key), lines.Bytes()); err == nil {
+		if result, err = put(producer, lines.Bytes()); err == nil {
 			results = append(results, result)
 		}
 	}
@@ -38,7 +60,22 @@ func main() {
 			fmt.Println("stored", stored.ShardID, stored.SequenceNumber)
 		}
 	}
-	if err != nil {
-		log.Fatal(err)
+	return err
+}
+
+func serve(producer *anabranch.Producer, lines *bufio.Scanner) error {
+	for lines.Scan() {
+		if _, err := put(producer, lines.Bytes()); err != nil {
+			fmt.Println("failed", err)
+			continue
+		}
+		go func() {
+			if err := producer.Flush(ctx); err != nil {
+				fmt.Println("failed", err)
+			} else {
+				fmt.Println("flushed")
+			}
+		}()
 	}
+	return lines.Err()
 }
