@@ -1,6 +1,10 @@
-"""`cargo xtask bench libraries`: the Python and Go libraries against the AWS SDKs of their languages, by turns."""
+"""`cargo xtask bench libraries`: the Python and Go libraries against the AWS SDKs of their languages, by turns.
+
+With `BENCH_AGAINST`, a Git revision, they run against the libraries of that revision instead.
+"""
 
 import os
+import shutil
 import statistics
 import sys
 from collections import defaultdict
@@ -10,28 +14,43 @@ import clients
 import programs
 import pytest
 
-RATES = Path(__file__).with_name("rates")
+RATES = Path(__file__).resolve().with_name("rates").relative_to(programs.ROOT)
 RECORDS = int(os.environ.get("BENCH_RECORDS", "100000"))
 ROUNDS = int(os.environ.get("BENCH_ROUNDS", "5"))
+REVISION = os.environ.get("BENCH_AGAINST")
+RATIO_MIN = 0.95 if REVISION else 1
 SHARDS = 4
 
 
-def _command(language, folder):
+def _command(language, root, program):
+    """Runs the library below `root`."""
     if language == "python":
-        return [sys.executable, RATES / "rates.py"]
-    programs.run("go", "vet", ".", cwd=RATES)
-    programs.run("go", "build", "-o", folder, ".", cwd=RATES)
-    return [folder / "rates"]
+        return ["env", f"PYTHONPATH={root / 'clients/python'}", sys.executable, root / RATES / "rates.py"]
+    programs.run("go", "vet", ".", cwd=root / RATES)
+    programs.run("go", "build", "-o", program, ".", cwd=root / RATES)
+    return [program]
+
+
+def _earlier_command(language, folder):
+    programs.run("git", "archive", "--output", folder / "clients.tar", REVISION, "clients", cwd=programs.ROOT)
+    programs.run("tar", "-xf", "clients.tar", cwd=folder)
+    shutil.copytree(programs.ROOT / RATES, folder / RATES)
+    return _command(language, folder, folder / "earlier")
 
 
 @pytest.mark.parametrize("language", ["python", "go"])
-def a_library_writes_and_reads_at_least_as_fast_as_the_sdk(language, start_cluster, tmp_path):
+def a_library_writes_and_reads_as_fast_as_its_rival(language, start_cluster, tmp_path):
     assert RECORDS % 500 == 0, "set BENCH_RECORDS to a multiple of 500"
-    command = _command(language, tmp_path)
+    current = _command(language, programs.ROOT, tmp_path / "current")
+    rival = (_earlier_command(language, tmp_path), "library") if REVISION else (current, "sdk")
+    sides = {"library": (current, "library"), "rival": rival}
     endpoint = start_cluster("--no-limits").apis()[0]
     kinesis = clients.kinesis(endpoint, attempts=10)
-    variables = os.environ | {"ANABRANCH_ENDPOINT": endpoint, "PYTHONPATH": programs.ROOT / "clients/python"}
-    variables |= {"AWS_ACCESS_KEY_ID": "any", "AWS_SECRET_ACCESS_KEY": "any"}
+    variables = os.environ | {
+        "ANABRANCH_ENDPOINT": endpoint,
+        "AWS_ACCESS_KEY_ID": "any",
+        "AWS_SECRET_ACCESS_KEY": "any",
+    }
 
     rates = {"write": defaultdict(list), "read": defaultdict(list)}
     for turn in range(ROUNDS):
@@ -40,19 +59,21 @@ def a_library_writes_and_reads_at_least_as_fast_as_the_sdk(language, start_clust
         kinesis.create_stream(StreamName=stream, ShardCount=SHARDS)
         kinesis.get_waiter("stream_exists").wait(StreamName=stream, WaiterConfig={"Delay": 1})
         for job, count in [("write", RECORDS), ("read", 2 * RECORDS)]:
-            for client in sorted(["library", "sdk"], reverse=bool(turn % 2)):
+            for side in sorted(sides, reverse=bool(turn % 2)):
+                command, client = sides[side]
                 seconds = float(programs.run(*command, f"{client}-{job}", stream, count, env=variables).stdout)
-                rates[job][client].append(count / seconds)
+                rates[job][side].append(count / seconds)
         kinesis.delete_stream(StreamName=stream)
 
     print(f"\n{language}: records of 1 KB a second, {SHARDS} shards, medians of {ROUNDS} turns")
     medians = [_report(job, **samples) for job, samples in rates.items()]
-    assert min(medians) >= 1
+    assert min(medians) >= RATIO_MIN
 
 
-def _report(job, library, sdk):
-    ratios = [ours / theirs for ours, theirs in zip(library, sdk, strict=True)]
+def _report(job, library, rival):
+    ratios = [ours / theirs for ours, theirs in zip(library, rival, strict=True)]
     median = statistics.median(ratios)
-    rates = f"library {statistics.median(library):,.0f}, SDK {statistics.median(sdk):,.0f}"
-    print(f"  {job}: {rates}, ratio {median:.2f} ({min(ratios):.2f} to {max(ratios):.2f}; target: at least 1)")
+    rates = f"library {statistics.median(library):,.0f}, {REVISION or 'SDK'} {statistics.median(rival):,.0f}"
+    spread = f"{min(ratios):.2f} to {max(ratios):.2f}"
+    print(f"  {job}: {rates}, ratio {median:.2f} ({spread}; target: at least {RATIO_MIN})")
     return median

@@ -79,7 +79,7 @@ func sdkWrite(stream string, count int) error {
 func libraryRead(stream string, count int) error {
 	running, stop := context.WithCancel(ctx)
 	defer stop()
-	return anabranch.Worker{Stream: stream, Group: "rates"}.Run(running, func(context.Context, anabranch.Record) error {
+	return anabranch.Worker{Stream: stream, Group: fmt.Sprint("rates-", os.Getpid())}.Run(running, func(context.Context, anabranch.Record) error {
 		if count--; count == 0 {
 			stop()
 		}

@@ -33,7 +33,7 @@ def library_read(stream, count):
         if count == 0:
             worker.stop()
 
-    worker = Worker(stream, "rates")
+    worker = Worker(stream, f"rates-{os.getpid()}")
     worker.run(handle)
 
 
