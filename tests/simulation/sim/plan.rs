@@ -15,6 +15,8 @@ pub const START: Timestamp = Timestamp::from_millis(1_742_000_000_000);
 
 /// The maximum pause between reshards when a role is crashed at each step.
 const RESHARDS_WITHIN: Duration = Duration::from_millis(500);
+/// A stream with more shards and with limits leaves its one group.
+pub const MEDIUM_SHARDS_MAX: u32 = 32;
 /// More shards than one group gets of a stream, so that parents and children have different leaders.
 const SHARDS_OF_TWO_GROUPS: u32 = 5;
 /// From the supported minimum of 10 Mbit/s. Faster links take more CPU time to fill.
@@ -82,7 +84,7 @@ pub struct Plan {
     pub first_level: u16,
     /// Whether a second stream is repeatedly created and deleted.
     pub deletes_streams: bool,
-    /// Whether nodes report that they enforce the shard limits, which keeps up to eight shards in one group. No put is
+    /// Whether nodes report that they enforce the shard limits, which keeps up to 32 shards in one group. No put is
     /// throttled either way.
     pub reports_limits: bool,
     /// Whether gateways merge calls of any size.
@@ -198,6 +200,9 @@ impl Plan {
             crashes: None,
         };
         plan.shards = plan.shards.max(plan.shards_min());
+        if reports_limits && plan.reshards && seed % 5 == 3 {
+            plan.shards = MEDIUM_SHARDS_MAX - 1;
+        }
         plan.faults = Fault::with_more_slow_disks(&mut plan.random_for("slow disks"), nodes, plan.faults);
         plan.faults = Fault::with_corrupt_store(&mut plan.random_for("corrupt store"), nodes, safety, plan.faults);
         if plan.has_tier() {

@@ -2,6 +2,7 @@
 
 use crate::client::{RESPONSE_TIMEOUT, World, context, stream, stream_name};
 use crate::node::Serving;
+use crate::plan::MEDIUM_SHARDS_MAX;
 use anabranch_api::{Kinesis, MergeShards, RebalanceStream, SplitShard};
 use anabranch_catalog::{BeginReshard, ReshardStep, Shard, StreamMap, StreamStatus};
 use anabranch_checker::{Event, OpenShard};
@@ -17,6 +18,8 @@ use std::time::Duration;
 const OPEN_MAX: usize = 8;
 /// The same with shard limits, so that a small stream can become a medium one.
 const LIMITED_OPEN_MAX: usize = 11;
+/// The same for a stream that starts just below the size at which it needs several groups.
+const MEDIUM_OPEN_MAX: usize = MEDIUM_SHARDS_MAX as usize + 4;
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Returns the stream according to a node's catalog.
@@ -74,12 +77,18 @@ impl World {
     async fn reshard_once(&self, rng: &mut StdRng) -> u32 {
         let (request, draw, history) = (RequestId(rng.random()), rng.random::<u128>(), self.history.clone());
         let open_min = self.plan.shards_min() as usize;
-        let open_max = if self.plan.reports_limits { LIMITED_OPEN_MAX } else { OPEN_MAX };
+        let open_max = match self.plan.shards {
+            shards if shards >= MEDIUM_SHARDS_MAX - 1 => MEDIUM_OPEN_MAX,
+            _ if self.plan.reports_limits => LIMITED_OPEN_MAX,
+            _ => OPEN_MAX,
+        };
         let outcome = self.any_node(rng).call(RESPONSE_TIMEOUT, move |serving| async move {
             let map = known(&serving)?;
             let shards: Vec<Shard> = map.open_shards().copied().collect();
             history.record(Event::Open { shards: shards.iter().map(to_checker_shard).collect() });
             serving.reshard_requests.lock().insert(request);
+            // Such a stream only splits until it has passed that size.
+            let open_min = if open_max == MEDIUM_OPEN_MAX { MEDIUM_SHARDS_MAX as usize + 1 } else { open_min };
             let (step, children) = if shards.len() > open_min && (shards.len() >= open_max || draw.is_multiple_of(2)) {
                 let nth = (draw >> 8) as usize % (shards.len() - 1);
                 (ReshardStep::Merge { parent: shards[nth].id, adjacent: shards[nth + 1].id }, 1)

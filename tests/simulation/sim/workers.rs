@@ -151,7 +151,7 @@ impl Worker {
         if self.rng.random_bool(self.fault_chance / 3.0) {
             tokio::time::sleep(LEASE_TIME.mul_f64(self.rng.random_range(0.5..2.0))).await;
         }
-        if self.rng.random_bool(self.fault_chance / 3.0) {
+        if self.rng.random_bool(self.fault_chance) {
             self.checkpoint_at_the_deadline().await;
         }
         if self.rng.random_bool(self.fault_chance) && !self.received.is_empty() {
@@ -196,7 +196,10 @@ impl Worker {
         let Some(lease) = self.held.first().copied() else { return };
         let due_ms = self.renewed_ms + LEASE_TIME.as_millis() as u64 + self.rng.random_range(0..EXPIRY_DELAY_MS);
         tokio::time::sleep(Duration::from_millis(due_ms.saturating_sub(now_ms() + EXPIRY_DELAY_MS / 2))).await;
-        self.checkpoint(lease, Release::Keep).await;
+        if self.checkpoint(lease, Release::Keep).await {
+            // A handler relies on that response, and does not look at its events meanwhile.
+            tokio::time::sleep(LEASE_TIME / 2).await;
+        }
     }
 
     fn abandon(&mut self, lease: LeaseId) {

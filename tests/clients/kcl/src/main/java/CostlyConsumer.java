@@ -6,6 +6,7 @@
 // call. At the end of its input it hands its leases over and exits.
 
 import java.nio.charset.StandardCharsets;
+import java.util.Scanner;
 import software.amazon.awssdk.services.cloudwatch.CloudWatchAsyncClient;
 import software.amazon.awssdk.services.dynamodb.DynamoDbAsyncClient;
 import software.amazon.awssdk.services.kinesis.KinesisAsyncClient;
@@ -29,7 +30,7 @@ public class CostlyConsumer extends Consumer {
         recordMillis = Long.parseLong(args[4]);
     }
 
-    public static void main(String[] args) throws Exception {
+    public static void main(String[] args) {
         var kinesis = connect(KinesisClientUtil.adjustKinesisClientBuilder(KinesisAsyncClient.builder()));
         var dynamoDb = connect(DynamoDbAsyncClient.builder());
         var cloudWatch = connect(CloudWatchAsyncClient.builder());
@@ -50,8 +51,8 @@ public class CostlyConsumer extends Consumer {
         var scheduler = new Scheduler(configs.checkpointConfig(), coordinator, leases, configs.lifecycleConfig(),
                 metrics, configs.processorConfig(), configs.retrievalConfig());
         new Thread(scheduler).start();
-        System.in.read();
-        scheduler.startGracefulShutdown().get();
+        new Scanner(System.in).hasNext();
+        scheduler.startGracefulShutdown().join();
         System.exit(0);
     }
 
