@@ -43,19 +43,6 @@ def a_cluster_spreads_a_small_stream_when_it_outgrows_its_group(start_cluster):
         assert _group_count(anabranch, "s") == 3
 
 
-@pytest.mark.slow
-def a_longer_retention_divides_a_stream_without_a_reshard(start_cluster):
-    cluster = start_cluster()
-    cluster.splits_groups = True
-    with Commands(cluster.nodes[2].api) as anabranch:
-        anabranch.output("stream", "create", "s", "--shards", 16)
-        anabranch.output("put", "s", stdin=numbered(range(200)))
-        assert _group_count(anabranch, "s") == 1
-        anabranch.output("stream", "retention", "s", "7d")
-        wait_until(lambda: sorted(Counter(cluster.shard_groups("s").values()).values()) == [8, 8], "two halves")
-        assert sorted(anabranch.output("tail", "s", "--exit-at-end").split()) == sorted(numbered(range(200)).split())
-
-
 def each_node_leads_one_group_of_a_large_stream_even_without_traffic(start_cluster):
     cluster = start_cluster()
     with Commands(cluster.nodes[2].api) as anabranch:

@@ -111,9 +111,6 @@ impl Balancer {
             steps.extend(self.advance(&mut survey, leaders, now));
         }
 
-        if steps.is_empty() && matches!(self.phase, Phase::Resting) {
-            steps = survey.begin_splits(survey.outgrown_groups(), now.wall).unwrap_or_default();
-        }
         if steps.is_empty() {
             steps.extend(retiring.into_iter().map(|group| Step::RetireGroup { group }));
         }

@@ -1,6 +1,6 @@
 //! Divides the shards of a group into two halves of similar bytes and traffic.
 
-use super::one_group::{outgrown_groups, stays_in_one_group};
+use super::one_group::stays_in_one_group;
 use super::usage::{GroupUsage, ShardUsage, Usage};
 use super::{PlacementOptions, group_size, lowest_level};
 use crate::cluster::roles::NodeRole;
@@ -118,13 +118,8 @@ impl Cut {
 
 /// The shards that a split of `group` gives to the new group, in ascending order. Empty if it cannot be divided.
 ///
-/// Streams that have outgrown the group are divided first. Without measurements, the halves get similar numbers
-/// of shards.
+/// Without measurements, the halves get similar numbers of shards.
 pub fn shards_to_split(map: &ShardMap, usage: &Usage, group: GroupId) -> Vec<(StreamUid, ShardId)> {
-    if let Some(leaving) = outgrown_groups(map, lowest_level(map)).remove(&group) {
-        return leaving;
-    }
-
     let measured = usage.shards_of(group);
     let mut shards = Vec::new();
     for stream in map.streams() {

@@ -8,8 +8,8 @@ use super::shards::{is_limited_to, nodes_of};
 use super::splits::BALANCED_GROUPS_PER_NODE_MAX;
 use crate::feature_level::MEDIUM_STREAMS_LEVEL;
 use crate::shard_map::ShardMap;
-use crate::stream::{StreamMap, StreamStatus};
-use anabranch_types::{GroupId, ShardId, StreamLimits, StreamUid};
+use crate::stream::StreamMap;
+use anabranch_types::{GroupId, StreamLimits};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ const SMALL_SHARDS_MAX: u32 = 8;
 const MEDIUM_SHARDS_MAX: u32 = 32;
 /// The bound on shards times retention. Full shards then store 4.6 TiB on each node of their group.
 const SHARD_TIME_MAX: Duration = Duration::from_secs(56 * 24 * 3600);
-/// The most splits that a longer retention needs for one medium stream.
+/// The splits that divide a medium stream into small ones. Apply depends on it, so a change needs a feature level.
 const RETENTION_SPLITS_MAX: usize = (MEDIUM_SHARDS_MAX / SMALL_SHARDS_MAX - 1) as usize;
 
 /// What a stream can ask of its groups.
@@ -66,34 +66,6 @@ pub(super) fn stays_in_one_group(
 ) -> bool {
     let demand = Demand { shards, ..Demand::of(stream) };
     demand.is_small(map, candidates) || (demand.is_medium(map, level, candidates) && shards_by_group(stream).len() == 1)
-}
-
-/// The groups that hold more of a medium stream than its retention allows by now. Each comes with the shards that should
-/// leave it, in ascending order: half of each such stream, and nothing of the others.
-///
-/// A third of the stream is always allowed, because a new stream with that retention gets as much on three nodes.
-pub(super) fn outgrown_groups(map: &ShardMap, level: u16) -> BTreeMap<GroupId, Vec<(StreamUid, ShardId)>> {
-    let mut leaving = BTreeMap::<GroupId, Vec<_>>::new();
-    if level < MEDIUM_STREAMS_LEVEL {
-        return leaving;
-    }
-
-    for stream in map.streams() {
-        let row = &stream.stream;
-        let shards = stream.open_count();
-        let allowed = full_shards_max(row.retention).max(SMALL_SHARDS_MAX).max(shards.div_ceil(3));
-        let can_move = || row.status == StreamStatus::Active && !map.is_reserved(row.account, &row.name);
-        if !(allowed + 1..=MEDIUM_SHARDS_MAX).contains(&shards) || !can_move() {
-            continue;
-        }
-
-        for (group, _) in shards_by_group(stream).into_iter().filter(|(_, own)| *own > allowed) {
-            let half = stream.open_shards().filter(|shard| shard.group == group).step_by(2);
-            leaving.entry(group).or_default().extend(half.map(|shard| (row.uid, shard.id)));
-        }
-    }
-    leaving.values_mut().for_each(|shards| shards.sort_unstable());
-    leaving
 }
 
 /// The most shards with the default limits and this retention that a stream keeps in one group.

@@ -1,11 +1,10 @@
 //! Chooses the groups to split. Groups never merge, so every reason has a limit on the number of groups.
 
 use super::cut::Cut;
+use super::has_splits;
 use super::leaders::overloaded_groups;
-use super::one_group::outgrown_groups;
 use super::survey::Survey;
 use super::usage::{GroupUsage, SHED_PERCENT};
-use super::{has_splits, lowest_level};
 use crate::cluster::group::Group;
 use crate::cluster::roles::NodeRole;
 use anabranch_types::{GroupId, NodeId};
@@ -76,19 +75,6 @@ impl<'a> Survey<'a> {
         groups.retain(|group| {
             overloaded.get(&group.id).is_some_and(|node| self.can_halve(group, TRAFFIC) && relieved.insert(*node))
         });
-        groups.truncate(self.balancing_splits_left());
-        groups
-    }
-
-    /// The groups to split because a stream's retention has risen. It is cheapest before their records accumulate.
-    pub fn outgrown_groups(&self) -> Vec<&'a Group> {
-        let outgrown = outgrown_groups(self.map, lowest_level(self.map));
-        if outgrown.is_empty() {
-            return Vec::new();
-        }
-
-        let mut groups = self.heaviest_first();
-        groups.retain(|group| outgrown.contains_key(&group.id));
         groups.truncate(self.balancing_splits_left());
         groups
     }

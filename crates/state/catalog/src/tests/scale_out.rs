@@ -227,21 +227,34 @@ fn a_full_medium_stream_stays_whole_on_three_nodes_and_spreads_to_six() {
     assert!(model.led() <= 1.3 && model.held(|group| group.bytes) <= 1.3, "{:?}", model.groups());
 }
 
-#[test]
-fn a_medium_stream_is_divided_alone_when_its_retention_outgrows_its_group() {
-    for (shards, days, groups) in [(16, 3, 1), (16, 7, 2), (32, 3, 2), (32, 7, 4), (32, 365, 4), (8, 365, 1)] {
-        let mut model = Model::new(3, 3, 1);
-        let neighbours = [(); 2].map(|()| model.stream(48, GroupUsage::default()));
-        let uid = model.stream(shards, GroupUsage::default());
-        let retention = std::time::Duration::from_secs(days * 24 * 3600);
-        model.apply(SetRetention { uid, retention, direction: RetentionDirection::Increase, request: RequestId(1) });
-        let change = model.map().stream(uid).unwrap().stream.retention_changes.last;
-        model.apply(FinishRetention { uid, change });
+fn keep_for_a_week(model: &mut Model, uid: StreamUid) {
+    let retention = std::time::Duration::from_secs(7 * 24 * 3600);
+    model.apply(SetRetention { uid, retention, direction: RetentionDirection::Increase, request: RequestId(1) });
+    let change = model.map().stream(uid).unwrap().stream.retention_changes.last;
+    model.apply(FinishRetention { uid, change });
+}
 
-        model.settle();
-        assert_eq!(groups_of(&model, uid), groups, "{shards} shards for {days} days");
-        assert_eq!(neighbours.map(|uid| groups_of(&model, uid)), [3, 3]);
+#[test]
+fn a_longer_retention_of_idle_streams_uses_no_split() {
+    let mut model = Model::new(6, 6, 1);
+    for _ in 0..4 {
+        let uid = model.stream(32, GroupUsage::default());
+        keep_for_a_week(&mut model, uid);
     }
+    assert_eq!(model.settle().splits, 0);
+}
+
+#[test]
+fn a_stream_with_a_longer_retention_is_divided_by_size_while_small_disks_have_the_space() {
+    const DISK: u64 = 20 * GIB;
+    let mut model = Model::new(6, 6, 1);
+    model.capacity = DISK;
+    let uid = model.stream(32, GroupUsage { bytes: DISK / 10 / 32, traffic: 0 });
+    keep_for_a_week(&mut model, uid);
+    assert_eq!(groups_of(&model, uid), 1);
+
+    model.settle();
+    assert!(groups_of(&model, uid) > 1, "at a tenth of a disk");
 }
 
 #[test]
