@@ -1,7 +1,7 @@
 //! A bucket to which a channel writes.
 
 use crate::clients::Clients;
-use crate::error::cause;
+use crate::error::{cause, code};
 use crate::options::S3Options;
 use anabranch_channel::{BucketCall, BucketClient, Presence};
 use anabranch_types::{KmsKeyId, S3Bucket, StorageClass};
@@ -9,13 +9,18 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderValue};
 use object_store::path::Path;
 use object_store::{Attribute, ClientOptions, Error, ObjectStoreExt, PutOptions, RetryConfig};
+use parking_lot::Mutex;
 use std::time::Duration;
 
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 /// Enough for a stale connection. The caller reports a longer failure, and tries again.
 const RETRIES_MAX: usize = 2;
 
-pub struct Bucket(Clients);
+pub struct Bucket {
+    clients: Clients,
+    /// The code of the last failure that was logged.
+    logged: Mutex<String>,
+}
 
 impl Bucket {
     /// The store encrypts the objects with `kms_key`. This reads the system's certificates.
@@ -35,7 +40,17 @@ impl Bucket {
             headers.insert("x-amz-expected-bucket-owner", owner);
         }
         let client = ClientOptions::new().with_default_headers(headers);
-        Clients::open(builder, client, s3, SILENCE_MAX).map(Bucket)
+        Ok(Bucket { clients: Clients::open(builder, client, s3, SILENCE_MAX)?, logged: Mutex::default() })
+    }
+
+    /// Returns only the code. The channel's owner sees it, and the store's message can name the operator's role.
+    fn failed(&self, error: &Error) -> String {
+        let code = code(error);
+        let reason = cause(error);
+        if reason != code && std::mem::replace(&mut *self.logged.lock(), code.clone()) != code {
+            tracing::warn!(reason, "the bucket of a channel has rejected a request");
+        }
+        code
     }
 }
 
@@ -47,18 +62,18 @@ impl BucketClient for Bucket {
         }
         Box::pin(async move {
             let path = Path::parse(key).map_err(|error| cause(&error))?;
-            self.0.put(&path, body.into(), options).await.map_err(|error| cause(&error))
+            self.clients.put(&path, body.into(), options).await.map_err(|error| self.failed(&error))
         })
     }
 
     fn presence<'a>(&'a self, key: &'a str) -> BucketCall<'a, Presence> {
         Box::pin(async move {
             let path = Path::parse(key).map_err(|error| cause(&error))?;
-            match self.0.others.head(&path).await {
+            match self.clients.others.head(&path).await {
                 Ok(object) => Ok(Presence::Stored { bytes: object.size }),
                 Err(Error::NotFound { .. }) => Ok(Presence::Missing),
                 Err(Error::PermissionDenied { .. }) => Ok(Presence::Unknown),
-                Err(error) => Err(cause(&error)),
+                Err(error) => Err(self.failed(&error)),
             }
         })
     }

@@ -2,6 +2,7 @@
 //!
 //! The timeouts of `object_store` cannot do that. Even its read timeout covers the whole upload.
 
+use crate::error::without_token;
 use anabranch_runtime::{Progress, Stalled, transfer_time};
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -32,7 +33,11 @@ struct LimitedClient {
 
 impl HttpService for LimitedClient {
     fn call<'a: 'b, 'b>(&'a self, request: HttpRequest) -> BoxFuture<'b, Result<HttpResponse, HttpError>> {
-        Box::pin(exchange(request, self.silence_max, |request| self.client.execute(request)))
+        Box::pin(async move {
+            let token = request.headers().get("x-amz-security-token").cloned();
+            let response = exchange(request, self.silence_max, |request| self.client.execute(request)).await?;
+            without_token(response, token.as_ref().and_then(|token| token.to_str().ok()).unwrap_or_default()).await
+        })
     }
 }
 
