@@ -151,7 +151,7 @@ DescribeStream = 10
 # The master keys of encrypted streams. Use the same file on all nodes, restrict it to its owner,
 # and back it up. `anabranch key new` creates it. Omit it if no stream is encrypted.
 # key_file = "/etc/anabranch/master-keys"
-# Compresses records of 2 KiB or more before they are encrypted. Their stored length then reveals
+# Compresses records of 512 bytes or more before they are encrypted. Their stored length then reveals
 # something about their content: read docs/guides/encryption.md first.
 # compress = false
 

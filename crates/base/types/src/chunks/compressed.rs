@@ -45,7 +45,12 @@ pub struct CompressedRecords<'a> {
 impl<'a> CompressedRecords<'a> {
     /// Whether compression is worth an attempt. It reads only a sample, so random bytes cost almost nothing.
     pub fn may_shrink(records: &[u8]) -> bool {
-        if records.len() < INPUT_BYTES_MIN {
+        records.len() >= INPUT_BYTES_MIN && Self::looks_compressible(records)
+    }
+
+    /// Like [`CompressedRecords::may_shrink`], for any length that suffices for the sample.
+    pub fn looks_compressible(records: &[u8]) -> bool {
+        if records.len() < SAMPLES as usize * SAMPLE_BYTES {
             return false;
         }
         let mut is_seen = [false; 256];

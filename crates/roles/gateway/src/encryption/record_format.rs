@@ -29,6 +29,8 @@ const SALT: usize = 16;
 const START: usize = 1 + 4 + SALT;
 const HEAD: usize = START + 4;
 const COMPRESSED_HEAD: usize = HEAD + 4;
+/// Shorter records gain too little. It is below the minimum of chunks, because the store cannot compress these later.
+const COMPRESSED_BYTES_MIN: usize = 512;
 const TAG: usize = 16;
 /// The size of the partition key's length field.
 const LENGTH: usize = 2;
@@ -162,11 +164,14 @@ impl Encryptor {
         self.seal(number, None, partition_key, data, out);
     }
 
-    /// As [`Encryptor::encrypt`], but first compresses data of 2 KiB or more, if it shrinks. The key and other records
+    /// As [`Encryptor::encrypt`], but first compresses data of 512 bytes or more, if it shrinks. The key and other records
     /// stay out of the frame, so its length depends on this data alone.
     pub fn compress_and_encrypt(&self, number: u32, partition_key: &[u8], data: &[u8], out: &mut Vec<u8>) {
         let mut frame = Vec::new();
-        if CompressedRecords::may_shrink(data) && write_frame(data, &mut frame) {
+        if data.len() >= COMPRESSED_BYTES_MIN
+            && CompressedRecords::looks_compressible(data)
+            && write_frame(data, &mut frame)
+        {
             let declared = u32::try_from(data.len() + partition_key.len()).expect("a record has at most 10 MiB");
             self.seal(number, Some(declared), partition_key, &frame, out);
         } else {
@@ -243,10 +248,10 @@ mod tests {
     }
 
     #[test]
-    fn only_records_from_2_kib_that_shrink_are_compressed() {
+    fn only_records_from_512_bytes_that_shrink_are_compressed() {
         let mut noise = [0; 5_000];
         SeededRandom::new(2).fill(&mut noise);
-        assert_eq!([&[7; 2_047][..], &[7; 2_048], &noise].map(|data| encrypt(0, "key", data)[0]), [1, 2, 1]);
+        assert_eq!([&[7; 511][..], &[7; 512], &noise].map(|data| encrypt(0, "key", data)[0]), [1, 2, 1]);
     }
 
     #[test]
