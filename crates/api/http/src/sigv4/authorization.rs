@@ -76,7 +76,11 @@ impl Authorization {
             if dated.is_none() {
                 message += "Authorization header requires existence of either a 'X-Amz-Date' or a 'Date' header. ";
             }
-            return Err(errors::incomplete(format!("{message}Authorization={text}")));
+            // AWS repeats the header. That of another scheme, such as Basic, holds a password.
+            if algorithm.starts_with("AWS4") {
+                message += &format!("Authorization={text}");
+            }
+            return Err(errors::incomplete(message.trim_end().to_owned()));
         };
         check_algorithm(algorithm)?;
         Ok(Authorization {

@@ -280,12 +280,12 @@ fn missing_parts_of_the_header_are_listed_in_the_recorded_order() {
         rejected(&request("/", &[more, &[("authorization", authorization)]].concat()), NOW)
     };
     assert_eq!(
-        text("X", &[]),
+        text("Basic dXNlcjpzZWNyZXQ=", &[]),
         (
             ErrorCode::IncompleteSignature,
             "Authorization header requires 'Credential' parameter. Authorization header requires 'Signature' parameter. \
              Authorization header requires 'SignedHeaders' parameter. Authorization header requires existence of either \
-             a 'X-Amz-Date' or a 'Date' header. Authorization=X"
+             a 'X-Amz-Date' or a 'Date' header."
                 .to_owned()
         )
     );
