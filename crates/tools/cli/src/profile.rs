@@ -135,21 +135,44 @@ fn parse(file: impl BufRead, is_wanted: impl Fn(&str) -> bool, keys: &[&'static 
     let mut lines = Lines::new(&bytes[..], 2 * FILE_BYTES_MAX).map_err(|error| error.to_string())?;
 
     let mut parsed = Parsed::default();
+    // The indentation of the last key without a value, and that key if it is wanted.
+    let mut unfinished: Option<(usize, Option<&'static str>)> = None;
     for number in 1.. {
         let Some(line) = lines.read().map_err(|error| error.to_string())? else { break };
         let whole = String::from_utf8_lossy(&line);
         let line = without_comment(&whole).trim();
+        if line.is_empty() {
+            continue;
+        }
+
+        // For AWS's tools, the deeper lines after such a key are its value, as the settings below `s3 =` are.
+        let indentation = whole.len() - whole.trim_start().len();
+        let setting = line.split_once(['=', ':']);
+        let known =
+            setting.and_then(|(key, _)| keys.iter().copied().find(|known| known.eq_ignore_ascii_case(key.trim())));
+        unfinished = unfinished.filter(|(outer, _)| indentation > *outer && !line.starts_with('['));
+        match unfinished {
+            Some((_, None)) => continue,
+            Some((_, Some(key))) if known.is_none() => {
+                parsed.values.insert(key, unquoted(line).to_owned());
+                unfinished = None;
+                continue;
+            }
+            _ => {}
+        }
+
         if let Some(header) = line.strip_prefix('[') {
             if !header.contains(']') {
                 parsed.problems.push((None, format!("line {number} lacks its closing ]")));
             }
             parsed.sections.extend(header.split(']').next().map(|name| name.trim().to_owned()));
-        } else if !line.is_empty() && parsed.sections.last().is_some_and(|section| is_wanted(section)) {
-            let Some((key, value)) = line.split_once(['=', ':']) else {
+        } else if parsed.sections.last().is_some_and(|section| is_wanted(section)) {
+            let Some((key, value)) = setting else {
                 parsed.problems.push((None, format!("line {number} is not KEY = VALUE")));
                 continue;
             };
-            let Some(&known) = keys.iter().find(|known| known.eq_ignore_ascii_case(key.trim())) else { continue };
+            unfinished = value.trim().is_empty().then_some((indentation, known));
+            let Some(known) = known else { continue };
             let value = match known {
                 // A command has its own rules for quotes and comments.
                 "credential_process" => whole.trim_start()[key.len() + 1..].trim(),
@@ -227,6 +250,13 @@ mod tests {
             let file = lines.join(pick(&["\n", "\r\n", "\r"]));
             assert_eq!(find(file.as_bytes(), "ci"), Ok(Credentials::new("id", "a#b;c=d:e")), "{file}");
         }
+    }
+
+    #[test]
+    fn nested_settings_are_skipped_and_a_value_may_start_on_the_next_line() {
+        let file = "[a]\ns3 =\n  region = nested\n\n  odd line\nendpoint_url =\n\thttp://node:4567\nregion = own\n";
+        let (_, values) = read_sections(file.as_bytes(), |_| true, &["region", "endpoint_url"]).unwrap();
+        assert_eq!(Vec::from_iter(values.values()), ["http://node:4567", "own"]);
     }
 
     #[test]
