@@ -18,6 +18,8 @@ ADDRESSES = {CLIENTS: "198.18", PEERS: "198.19"}
 OWN_PLACE = 254
 # Which packets vanish.
 WAYS = BOTH_WAYS, TO_IT, FROM_IT = "both ways", "to it", "from it"
+# Heartbeats and probes fit in it.
+SMALL_PACKET_BYTES = 1400
 # The hardware address of nobody.
 NOBODY = "02:00:00:00:00:00"
 
@@ -129,6 +131,20 @@ class Network:
         address, namespace = self.address(PEERS, receiver), self.namespace(sender)
         arguments = ["neighbour", "replace", address, "lladdr", NOBODY, "dev", PEERS, "nud", "permanent"]
         _ip(*arguments, namespace=namespace)
+
+    def drop_large(self, one, other):
+        """Full packets between two places vanish, as with a wrong MTU. It needs `nft`."""
+        for place, sender in ((one, other), (other, one)):
+            rule = f"ip saddr {self.address(PEERS, sender)} meta length gt {SMALL_PACKET_BYTES} drop"
+            chain = "add chain ip faults input { type filter hook input priority 0; }"
+            self._nft(place, f"add table ip faults; {chain}; add rule ip faults input {rule}")
+
+    def pass_large(self):
+        for place in self.places:
+            self._nft(place, "flush ruleset")
+
+    def _nft(self, place, commands):
+        subprocess.run([*self.command_at(place), "nft", commands], check=True)
 
     def heal(self, place):
         """Undoes any cut of the place."""

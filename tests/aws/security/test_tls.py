@@ -17,6 +17,7 @@ import proxies
 import pytest
 import reading
 import servers
+import upgrading
 from authorities import ANY_PEER, Authority
 
 FAILED = "TLS handshake with a peer failed"
@@ -195,6 +196,11 @@ def an_expired_certificate_is_logged_once_and_the_commands_advise_its_renewal(cl
         done = operators.ask(f"https://{address}", noun, "ls", f"--ca-file={authority.certificate}")
         assert "renew the server's certificate" in done.stderr and "--ca-file" not in done.stderr, done.stderr
     assert [len(_logged(member, error)) for error in errors] == [1, 1]
+
+    health = upgrading.operator(member)
+    clusters.wait_until(lambda: health.run("health").returncode == 1, "the fault in health")
+    assert b"the certificate in cluster.tls of node 1 expired at" in health.run("health").stdout
+    assert member.status()["ready"]
 
 
 def a_node_does_not_start_with_a_missing_file(cluster, authority):

@@ -207,4 +207,7 @@ pub struct ClusterHealth {
     /// A warning that a zone has storage nodes whose capacity the other zones cannot match.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uneven_zones: Option<String>,
+    /// Further warnings of single nodes, such as of a certificate that expires soon.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }

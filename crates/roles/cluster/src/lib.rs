@@ -66,7 +66,7 @@ pub use router::{MetadataRouter, Router};
 pub use timekeeper::{ClockFile, keep_time};
 pub use view::{ClusterView, ViewWatch};
 pub use vitals::{
-    NodeCondition, NodeVitals, PeerPath, PoolShortage, SurveySummary, TierAccess, UsersFileState, Vitals,
+    LargePackets, NodeCondition, NodeVitals, PeerPath, PoolShortage, SurveySummary, TierAccess, UsersFileState, Vitals,
 };
 pub use wire::{
     JoinFailed, KnownPeers, PeerAddress, PeerLinks, PeerListener, PeerNetwork, PeerOptions, PeerServer, PeerServices,

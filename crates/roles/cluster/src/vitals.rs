@@ -34,6 +34,13 @@ pub struct NodeCondition {
     pub tier_fault: Option<String>,
     /// `None` for an older version, and for a node that needs no tier.
     pub tier_access: Option<TierAccess>,
+    /// Whether its paths to a healthy majority lose large packets. Those paths then carry only probes, as in a
+    /// partition. Otherwise its small heartbeats would keep it the leader of groups to which it cannot send entries.
+    pub is_withdrawn: bool,
+    /// Further faults, as sentences that name the node and the remedy. Clients without credentials can see them.
+    pub faults: Vec<String>,
+    /// The same for those that do not fail its health. Only operators see them.
+    pub warnings: Vec<String>,
 }
 
 /// A shared pool that has been short for a while.
@@ -70,7 +77,7 @@ pub struct UsersFileState {
 }
 
 /// How one node reaches another.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct PeerPath {
     /// `None` if the last probe failed.
     pub round_trip: Option<Duration>,
@@ -78,6 +85,20 @@ pub struct PeerPath {
     pub lasted: Duration,
     /// The node that relays the connections, if the direct path is broken.
     pub relay: Option<NodeId>,
+    pub large_packets: LargePackets,
+}
+
+/// Whether a path carries full packets. One with a wrong MTU carries only small ones.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum LargePackets {
+    /// Older versions never test it.
+    #[default]
+    Untested,
+    Pass,
+    /// The last large probe timed out.
+    Doubtful,
+    /// Several in a row did.
+    Lost,
 }
 
 impl PeerPath {
@@ -138,6 +159,9 @@ struct Probed {
     round_trips: VecDeque<Duration>,
     /// The shortest round trip since the last failure.
     fastest: Option<Duration>,
+    large_packets: LargePackets,
+    /// According to its last response.
+    is_withdrawn: bool,
 }
 
 impl Probed {
@@ -152,6 +176,7 @@ impl Probed {
             round_trip: sorted.get(sorted.len().saturating_sub(1) / 2).copied(),
             lasted: now.saturating_sub(self.since),
             relay: self.last.as_ref().and_then(|probe| probe.relay),
+            large_packets: self.large_packets,
         }
     }
 }
@@ -184,7 +209,12 @@ impl Vitals {
     /// Records the outcome of the probe of `node` that started at `began`.
     pub(crate) fn record(&self, node: NodeId, began: Monotonic, probe: Option<Probe>) {
         let mut peers = self.peers.lock();
-        let continued = peers.remove(&node).filter(|probed| probed.last.is_some() == probe.is_some());
+        let previous = peers.remove(&node);
+        let large_packets = previous.as_ref().map(|probed| probed.large_packets).unwrap_or_default();
+        let was_withdrawn = previous.as_ref().is_some_and(|probed| probed.is_withdrawn);
+        let is_withdrawn = probe.as_ref().map_or(was_withdrawn, |probe| probe.vitals.condition.is_withdrawn);
+
+        let continued = previous.filter(|probed| probed.last.is_some() == probe.is_some());
         let since = continued.as_ref().map_or(began, |probed| probed.since);
         let earlier = continued.as_ref().and_then(|probed| probed.fastest);
         let fastest = earlier.into_iter().chain(probe.as_ref().map(|probe| probe.round_trip)).min();
@@ -194,12 +224,45 @@ impl Vitals {
             round_trips.push_front(probe.round_trip);
             round_trips.truncate(ROUND_TRIPS_KEPT);
         }
-        peers.insert(node, Probed { last: probe, since, round_trips, fastest });
+        peers.insert(node, Probed { last: probe, since, round_trips, fastest, large_packets, is_withdrawn });
+    }
+
+    pub(crate) fn record_large_packets(&self, node: NodeId, large_packets: LargePackets) {
+        self.peers.lock().entry(node).and_modify(|probed| probed.large_packets = large_packets);
+    }
+
+    /// Whether any path in the cluster may lose large packets.
+    pub(crate) fn doubts_a_path(&self) -> bool {
+        let is_in_doubt = |large_packets| matches!(large_packets, LargePackets::Doubtful | LargePackets::Lost);
+        let peers = self.peers.lock();
+        let mut responding = peers.values().filter_map(|probed| Some((probed, probed.last.as_ref()?)));
+        responding.any(|(probed, probe)| {
+            let mut onward = probe.vitals.paths.values().filter(|path| path.round_trip.is_some());
+            is_in_doubt(probed.large_packets) || onward.any(|path| is_in_doubt(path.large_packets))
+        })
+    }
+
+    /// Whether the path to `node` carries only probes. See [`NodeCondition::is_withdrawn`].
+    pub(crate) fn is_closed(&self, node: NodeId) -> bool {
+        let is_withdrawn = self.own.lock().is_withdrawn;
+        let peers = self.peers.lock();
+        peers
+            .get(&node)
+            .is_some_and(|probed| (is_withdrawn || probed.is_withdrawn) && probed.large_packets != LargePackets::Pass)
     }
 
     /// The round trip to the farthest peer that responds, without the delays of busy CPUs.
     pub(crate) fn network_round_trip(&self) -> Duration {
         self.peers.lock().values().filter_map(|probed| probed.fastest).max().unwrap_or_default()
+    }
+
+    pub(crate) fn sync_latency(&self) -> Duration {
+        let mut latencies = Vec::from_iter(self.own.lock().sync_latency);
+        latencies.extend(
+            self.peers.lock().values().filter_map(|probed| probed.last.as_ref()?.vitals.condition.sync_latency),
+        );
+        latencies.sort_unstable();
+        latencies.get(latencies.len() / 2).copied().unwrap_or_default()
     }
 
     pub(crate) fn forget(&self, node: NodeId) {
@@ -243,7 +306,7 @@ mod tests {
         vitals.record(TARGET, at(5), None);
         assert_eq!(
             vitals.own(at(7)).paths[&TARGET],
-            PeerPath { round_trip: None, lasted: Duration::from_secs(4), relay: None }
+            PeerPath { round_trip: None, lasted: Duration::from_secs(4), ..PeerPath::default() }
         );
         assert!(!vitals.all(NodeId(1), at(7)).contains_key(&TARGET));
     }
@@ -259,7 +322,7 @@ mod tests {
     #[test]
     fn a_relay_needs_two_direct_paths() {
         let vitals = Vitals::default();
-        let direct = PeerPath { round_trip: Some(Duration::ZERO), lasted: Duration::ZERO, relay: None };
+        let direct = PeerPath { round_trip: Some(Duration::ZERO), ..PeerPath::default() };
         let probes = [
             probe(1, None, Some(direct)),
             probe(1, Some(NodeId(2)), Some(direct)),

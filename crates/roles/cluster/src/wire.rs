@@ -12,6 +12,7 @@ mod config;
 mod greeting;
 mod identity;
 mod link;
+mod names;
 mod network;
 mod peers;
 mod rejection;

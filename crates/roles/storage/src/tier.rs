@@ -14,6 +14,7 @@ mod damage;
 mod deletion;
 pub(crate) mod extension;
 mod lookup;
+mod losses;
 mod marker;
 mod misnamed;
 mod objects;
@@ -130,6 +131,11 @@ impl Tier {
         self.status.fault()
     }
 
+    /// Records that are still unreadable, although no read has met them for a minute. It names the remedy.
+    pub fn earlier_loss(&self) -> Option<String> {
+        self.status.earlier_losses().into_iter().next().map(|(.., text)| text)
+    }
+
     /// Waits until a single node has looked for streams that its catalog lacks. That needs the store.
     pub async fn surveyed(&self) {
         self.surveyed.wait().await;
@@ -157,7 +163,11 @@ pub(crate) fn start(hosting: &Hosting) {
     tier.metadata.get_or_init(|| Arc::downgrade(&hosting.metadata));
     tier.env.clone().tasks.spawn_until_stopped("tier", OnFailure::ShutDown, async move {
         let work = futures::future::join5(
-            futures::future::join(marker::run(&hosting, &tier), survey::run(&hosting, &tier)),
+            futures::future::join3(
+                marker::run(&hosting, &tier),
+                survey::run(&hosting, &tier),
+                losses::run(&hosting, &tier),
+            ),
             presence::run(&hosting, &tier),
             adoption::run(&hosting, &tier),
             sweep::run(&hosting, &tier),

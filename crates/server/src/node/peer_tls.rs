@@ -12,6 +12,7 @@ use crate::file_watch::{self, ChangeDetector};
 use anabranch_cluster::{PeerListener, PeerNetwork, PeerStream, TcpNetwork};
 use anabranch_http::TlsError;
 use anabranch_runtime::{Env, OnFailure};
+use anabranch_types::Timestamp;
 use arc_swap::ArcSwap;
 use credentials::{Credentials, server_name};
 use failures::{Direction, FailureLog, certificate_remedy};
@@ -62,6 +63,11 @@ impl PeerTls {
         };
         env.tasks.spawn("peer_tls_files", OnFailure::Log, file_watch::watch(files, Files::poll, replace, env.clone()));
         Ok(PeerTls { mode: config.mode, credentials, failures: Arc::new(FailureLog::new(Arc::clone(&env.clock))) })
+    }
+
+    /// The earliest expiry in the certificate chain that is in use.
+    pub fn expiry(&self) -> Option<Timestamp> {
+        self.credentials.load().expiry
     }
 
     async fn connect_tls(self, stream: Box<dyn PeerStream>, address: String, to: SocketAddr) -> Secured {

@@ -12,6 +12,7 @@ use anabranch_cluster::{
 };
 use anabranch_runtime::{Env, MemoryBudget, OnFailure, TaskGroup};
 use anabranch_types::NodeId;
+use anabranch_types::{Monotonic, Timestamp};
 use futures::future::{BoxFuture, ready};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -48,6 +49,14 @@ impl PeerTransport {
     /// The options for one identity of this node. The removal of an earlier identity does not apply to it.
     pub(super) fn options(&self) -> PeerOptions {
         PeerOptions { removed: Arc::default(), vitals: Arc::default(), ..self.options.clone() }
+    }
+
+    pub(super) fn certificate_expiry(&self) -> Option<Timestamp> {
+        self.tls.as_ref()?.expiry()
+    }
+
+    pub(super) fn dns_fault(&self, now: Monotonic) -> Option<String> {
+        self.options.names.fault(now)
     }
 
     /// Sets the epochs of the data directory, once it has its final identity.

@@ -237,7 +237,7 @@ impl Startup<'_> {
         let operations = roles.operations(self.config, &reporter.upgrade, recovery, gateway);
         roles.net.served.recovery.started(Arc::new(operations.clone()));
         frontends.set_operations(operations);
-        VitalsWatch::start(&reporter, log, frontends.users_file(self.config));
+        VitalsWatch::start(&reporter, log, frontends.users_file(self.config), self.node.transport.clone());
         reporter
     }
 

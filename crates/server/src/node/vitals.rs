@@ -2,12 +2,14 @@
 
 mod disk_speed;
 mod divergence;
+mod notices;
 mod shortages;
 mod stalls;
 
 use super::admin::Reporter;
 use super::memory::REQUEST_MEMORY;
 use super::monitor::Diagnosis;
+use super::peers::PeerTransport;
 use crate::health::Health;
 use crate::metrics;
 use anabranch_catalog::ShardMap;
@@ -19,6 +21,7 @@ use anabranch_types::{GroupId, Monotonic, NodeId};
 use anabranch_walog::Walog;
 use disk_speed::DiskSpeed;
 use divergence::Comparer;
+use notices::{Findings, Notices};
 use parking_lot::Mutex;
 use shortages::Shortages;
 use stalls::Stalls;
@@ -30,6 +33,9 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// This module's part of the node's readiness.
 const PART: &str = "network";
 const CUT_OFF: &str = "this node is cut off: it reaches too few nodes. Check the other nodes and the network";
+const WITHDRAWN: &str = "this node's paths to the other nodes lose large packets. Check its MTU and its network";
+/// A node that loses many packets also misses probes, and must not return whenever it lacks the evidence.
+const WITHDRAWAL_MIN: Duration = Duration::from_secs(10);
 
 /// Returns the state of the users file at a monotonic time.
 pub(super) type UsersFileProbe = Box<dyn Fn(Monotonic) -> Option<UsersFileState> + Send + Sync>;
@@ -42,11 +48,12 @@ pub(super) struct VitalsWatch {
     health: Health,
     diverged: Arc<Mutex<BTreeSet<(GroupId, NodeId)>>>,
     users_file: UsersFileProbe,
+    transport: PeerTransport,
 }
 
 impl VitalsWatch {
     /// Watches `node` until it stops.
-    pub fn start(node: &Reporter, log: &Walog, users_file: UsersFileProbe) {
+    pub fn start(node: &Reporter, log: &Walog, users_file: UsersFileProbe, transport: PeerTransport) {
         let comparer = Comparer {
             this: node.identity.node,
             view: node.metadata.view().clone(),
@@ -63,6 +70,7 @@ impl VitalsWatch {
             health: node.health.clone(),
             diverged: Arc::clone(&comparer.diverged),
             users_file,
+            transport,
         };
         node.env.tasks.spawn_until_stopped("compare_replicas", OnFailure::ShutDown, comparer.run());
         node.env.tasks.spawn_until_stopped("vitals", OnFailure::ShutDown, watch.run(node.env.clone()));
@@ -72,6 +80,7 @@ impl VitalsWatch {
         let mut disk = DiskSpeed::default();
         let mut pools = Shortages::default();
         let mut stalls = Stalls::default();
+        let mut withdrawn_until = Monotonic::ZERO;
         loop {
             let now = env.clock.monotonic();
             let map = Arc::clone(&self.metadata.view().load().map);
@@ -83,7 +92,22 @@ impl VitalsWatch {
             let tier = self.storage.own_tier();
             let (tier_access, tier_fault) = super::tier::condition(&self.storage, self.this, &map);
             let shortages = pools.observe(&env.pools.report(), &map, now);
+            if diagnosis.should_withdraw() {
+                withdrawn_until = now + WITHDRAWAL_MIN;
+            }
+            let is_withdrawn = now < withdrawn_until;
+            let findings = Findings {
+                certificate_expiry: self.transport.certificate_expiry(),
+                dns_fault: self.transport.dns_fault(now),
+                tier_loss: tier.as_ref().and_then(|tier| tier.earlier_loss()),
+                is_withdrawn,
+            };
+            let Notices { faults, warnings } = findings.notices(self.this, env.now());
+
             let condition = NodeCondition {
+                is_withdrawn,
+                faults,
+                warnings,
                 sync_latency: disk.latency(),
                 is_disk_slow: disk.is_slow(),
                 is_memory_exhausted: shortages.iter().any(|one| one.is_exhausted && one.pool == REQUEST_MEMORY),
@@ -94,6 +118,7 @@ impl VitalsWatch {
                 tier_fault,
                 tier_access,
             };
+
             metrics::disk_slow().set(u8::from(condition.is_disk_slow));
             metrics::groups_diverged().set(diagnosis.diverged_groups().len() as f64);
             metrics::groups_stalled().set(diagnosis.stalled_groups().count() as f64);
@@ -102,7 +127,9 @@ impl VitalsWatch {
             if let Some(tier) = tier {
                 tier.observe_nodes(&map, &self.metadata.vitals().all(self.this, now));
             }
-            if diagnosis.is_cut_off() {
+            if is_withdrawn {
+                self.health.unready(PART, WITHDRAWN);
+            } else if diagnosis.is_cut_off() {
                 self.health.unready(PART, CUT_OFF);
             } else {
                 self.health.ready(PART);

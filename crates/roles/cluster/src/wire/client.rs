@@ -16,6 +16,7 @@ mod introductions;
 mod join;
 mod key_check;
 mod lane;
+mod large_probes;
 mod link;
 mod link_lane;
 mod pauses;
@@ -45,7 +46,7 @@ use lane::Lane;
 use link_lane::LinkLane;
 use parking_lot::Mutex;
 use route::Detour;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -67,6 +68,8 @@ struct Common {
     secret_rejected: Mutex<HashMap<NodeId, bool>>,
     /// The nodes to which new connections go through a relay.
     detours: Mutex<HashMap<NodeId, Detour>>,
+    /// The nodes to which a connection has failed since the last large probe. That is how lost packets show.
+    suspected: Mutex<HashSet<NodeId>>,
     /// The node has checked its membership after every pause up to this time. `None` before the first check.
     awake_at: watch::Sender<Option<Timestamp>>,
 }
@@ -102,6 +105,7 @@ impl PeerLinks {
             env,
             secret_rejected: Mutex::default(),
             detours: Mutex::default(),
+            suspected: Mutex::default(),
             awake_at: watch::Sender::new(None),
         });
         PeerLinks { common, links: Arc::default() }

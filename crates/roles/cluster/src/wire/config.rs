@@ -2,6 +2,7 @@
 
 use crate::epochs::Epochs;
 use crate::vitals::Vitals;
+use crate::wire::names::HostNames;
 use crate::wire::network::{PeerNetwork, TcpNetwork};
 use crate::wire::rejection::Rejection;
 use crate::wire::secret::SharedSecret;
@@ -43,6 +44,8 @@ pub struct PeerOptions {
     /// The IP addresses from which other nodes have connected. The server fills it and the links read it. Clones share
     /// it.
     pub sources: Arc<SourceAddresses>,
+    /// The results of name lookups. Clones share it.
+    pub names: Arc<HostNames>,
     /// The results of the probes. The links fill it and the server reads it. Clones share it.
     pub vitals: Arc<Vitals>,
     /// This node's master keys, for the key checks of its peers. Set once the node has started.
@@ -52,7 +55,7 @@ pub struct PeerOptions {
     pub memory: MemoryBudget,
     /// How connections are made.
     pub network: Arc<dyn PeerNetwork>,
-    /// How long one attempt to connect may take, name lookup included.
+    /// How long one attempt to connect may take. A name lookup that takes longer serves the next attempt.
     pub connect_max: Duration,
     /// Waits between attempts to connect. A call during a wait fails at once.
     pub reconnect: BackoffLimits,
@@ -111,6 +114,7 @@ impl Default for PeerOptions {
             epoch_every: Duration::from_secs(2),
             epoch_check_max: Duration::from_secs(1),
             sources: Arc::default(),
+            names: Arc::default(),
             kms: Arc::default(),
             vitals: Arc::default(),
             memory: MemoryBudget::unbounded(),

@@ -12,8 +12,10 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// How long an unreadable range counts after a read has met it.
+/// How long an unreadable range is a fault after a read has met it. It then causes a warning, which lets restarts go on.
 const UNREADABLE_FOR: Duration = Duration::from_secs(60);
+/// Further ranges of a shard replace its last one. They are found again when the earlier ones are verified.
+const UNREADABLE_PER_SHARD_MAX: usize = 16;
 /// A store that fails for less than this may only be restarting.
 const OUTAGE_AFTER: Duration = Duration::from_secs(20);
 /// How long a shard's failed reads count after the last one.
@@ -51,6 +53,18 @@ impl Failure {
     }
 }
 
+struct Unreadable {
+    counters: Range<Counter>,
+    text: String,
+    met_at: Monotonic,
+}
+
+impl Unreadable {
+    fn is_recent(&self, now: Monotonic) -> bool {
+        now < self.met_at + UNREADABLE_FOR
+    }
+}
+
 pub(super) struct Status {
     is_confirmed: AtomicBool,
     presence: Mutex<Presence>,
@@ -59,8 +73,8 @@ pub(super) struct Status {
     /// Until then, no other cluster can have adopted the objects of this one.
     unadopted_until: Mutex<Option<Monotonic>>,
     failures: Mutex<BTreeMap<Activity, Failure>>,
-    /// The latest range of each shard.
-    unreadable: Mutex<BTreeMap<ShardKey, (Range<Counter>, Failure)>>,
+    /// The ranges of each shard, with the latest last. No list is empty.
+    unreadable: Mutex<BTreeMap<ShardKey, Vec<Unreadable>>>,
     /// The shards whose reads have got nothing from the store since their last success.
     stalled: Mutex<BTreeMap<ShardKey, Failure>>,
     env: Env,
@@ -154,9 +168,14 @@ impl Status {
     }
 
     pub fn note_unreadable(&self, shard: ShardKey, counters: Range<Counter>, text: &str) {
-        if self.unreadable.lock().insert(shard, (counters, Failure::new(text.to_owned(), self.now()))).is_none() {
+        let mut unreadable = self.unreadable.lock();
+        let ranges = unreadable.entry(shard).or_default();
+        if ranges.is_empty() {
             tracing::error!(reason = text, "cannot read records from the tier");
         }
+        ranges.retain(|known| known.counters.end <= counters.start || counters.end <= known.counters.start);
+        ranges.truncate(UNREADABLE_PER_SHARD_MAX - 1);
+        ranges.push(Unreadable { counters, text: text.to_owned(), met_at: self.now() });
     }
 
     pub fn note_stalled(&self, shard: ShardKey, text: String) {
@@ -178,29 +197,47 @@ impl Status {
     /// Forgets the shard's failed reads, and its unreadable range if that has `counter`, which was read or given up.
     pub fn note_passed(&self, shard: ShardKey, counter: Counter) {
         self.stalled.lock().remove(&shard);
+        self.forget_unreadable(shard, counter);
+    }
+
+    pub fn forget_unreadable(&self, shard: ShardKey, counter: Counter) {
         let mut unreadable = self.unreadable.lock();
-        if unreadable.get(&shard).is_some_and(|(counters, _)| counters.contains(&counter)) {
+        let Some(ranges) = unreadable.get_mut(&shard) else { return };
+        ranges.retain(|known| !known.counters.contains(&counter));
+        if ranges.is_empty() {
             unreadable.remove(&shard);
         }
     }
 
+    /// The range that a read of the shard has just met.
     pub fn unreadable_range(&self, shard: ShardKey) -> Option<Range<Counter>> {
-        self.unreadable.lock().get(&shard).map(|(counters, _)| counters.clone())
+        let unreadable = self.unreadable.lock();
+        let latest = unreadable.get(&shard)?.last().filter(|latest| latest.is_recent(self.now()))?;
+        Some(latest.counters.clone())
     }
 
-    /// Also exports the result as a metric.
+    /// The ranges that are no longer a fault, with their descriptions.
+    pub fn earlier_losses(&self) -> Vec<(ShardKey, Range<Counter>, String)> {
+        let now = self.now();
+        let unreadable = self.unreadable.lock();
+        let all = unreadable.iter().flat_map(|(shard, ranges)| ranges.iter().map(move |range| (*shard, range)));
+        let earlier = all.filter(|(_, range)| !range.is_recent(now));
+        earlier.map(|(shard, range)| (shard, range.counters.clone(), range.text.clone())).collect()
+    }
+
+    /// Also sets the gauge, which includes the earlier losses.
     pub fn fault(&self) -> Option<String> {
         let now = self.now();
         let failures = self.failures.lock();
-        let mut unreadable = self.unreadable.lock();
+        let unreadable = self.unreadable.lock();
         let mut stalled = self.stalled.lock();
-        unreadable.retain(|_, (_, failure)| now < failure.latest + UNREADABLE_FOR);
         stalled.retain(|_, failure| now < failure.latest + STALLED_FOR);
 
-        let of_reads =
-            unreadable.values().map(|(_, failure)| failure).chain(stalled.values().filter(|one| one.is_lasting()));
-        let fault = failures.values().chain(of_reads).next().map(|failure| failure.text.clone());
-        metrics::tier_failing().set(u8::from(fault.is_some()));
+        let of_activities = failures.values().map(|failure| &failure.text);
+        let of_objects = unreadable.values().flatten().filter(|range| range.is_recent(now)).map(|range| &range.text);
+        let of_reads = stalled.values().filter(|failure| failure.is_lasting()).map(|failure| &failure.text);
+        let fault = of_activities.chain(of_objects).chain(of_reads).next().cloned();
+        metrics::tier_failing().set(u8::from(fault.is_some() || !unreadable.is_empty()));
         fault
     }
 }

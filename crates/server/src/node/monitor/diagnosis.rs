@@ -4,7 +4,7 @@ use super::pools::{self, Holders};
 use super::survey::{Survey, describe_group};
 use anabranch_admin_api::ClusterHealth;
 use anabranch_catalog::{Group, ShardMap};
-use anabranch_cluster::{NodeVitals, PeerPath, Vitals};
+use anabranch_cluster::{LargePackets, NodeVitals, PeerPath, Vitals};
 use anabranch_types::{GroupId, Monotonic, NodeId, is_majority};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -60,12 +60,29 @@ impl<'a> Diagnosis<'a> {
         is_majority(holders, |node| !is_reached(*node)) || !self.map.groups().any(can_serve)
     }
 
-    /// The paths that need a relay, or are silent between two nodes that this one reaches.
+    /// Whether this node's large packets do not reach a majority of the catalog, whose nodes reach each other. If all
+    /// paths lose them, no node gains from a withdrawal, and small puts still work.
+    pub fn should_withdraw(&self) -> bool {
+        let Some(catalog) = self.map.group(GroupId::METADATA) else { return false };
+        let is_lost = |path: &PeerPath| path.large_packets == LargePackets::Lost;
+        let is_unreached = |node| self.path_to(node).is_some_and(|path| is_lost(path) || path.round_trip.is_none());
+        let works = |path: &PeerPath| path.large_packets == LargePackets::Pass && path.round_trip.is_some();
+
+        self.nodes.iter().any(|(peer, vitals)| {
+            let is_on_its_side = |node| node == *peer || vitals.paths.get(&node).is_some_and(works);
+            self.path_to(*peer).is_some_and(is_lost)
+                && is_on_majority(catalog, |node| is_on_its_side(node) && is_unreached(node))
+        })
+    }
+
+    /// The paths that need a relay, lose large packets, or are silent between two nodes that this one reaches.
     pub fn broken_paths(&self) -> impl Iterator<Item = (NodeId, NodeId, PeerPath)> {
         let is_steady = |path: &PeerPath| path.round_trip.is_some() && path.lasted >= BROKEN_AFTER;
         let is_up = move |node| node == self.this || self.path_to(node).is_some_and(is_steady);
         self.paths().filter(move |(from, to, path)| {
-            path.relay.is_some() || (path.is_silent_for(BROKEN_AFTER) && is_up(*from) && is_up(*to))
+            path.relay.is_some()
+                || loses_large_packets(path)
+                || (path.is_silent_for(BROKEN_AFTER) && is_up(*from) && is_up(*to))
         })
     }
 
@@ -96,6 +113,10 @@ impl<'a> Diagnosis<'a> {
 
     fn faults_with(&self, holders: Holders) -> Vec<String> {
         let broken = self.broken_paths().map(|(from, to, path)| {
+            if loses_large_packets(&path) {
+                let remedy = "check the MTU and the packet loss between them";
+                return format!("the path from node {from} to node {to} loses large packets: {remedy}");
+            }
             let relay = path.relay.map(|relay| format!(", so node {relay} relays it")).unwrap_or_default();
             format!("the path from node {from} to node {to} is broken{relay}: check the network between them")
         });
@@ -115,6 +136,7 @@ impl<'a> Diagnosis<'a> {
         faults.extend(tiers.map(|(node, fault)| format!("the tier fails on node {node}: {fault}")));
         let files = self.nodes.iter().filter_map(|(node, vitals)| Some((*node, vitals.condition.users_file?)));
         faults.extend(super::users_files::faults(&files.collect()));
+        faults.extend(self.nodes.values().flat_map(|vitals| vitals.condition.faults.clone()));
         faults
     }
 
@@ -159,8 +181,13 @@ impl<'a> Diagnosis<'a> {
         }
         health.problems.extend(self.faults_with(Holders::Named));
         health.slow.extend(self.nodes.iter().flat_map(|(node, vitals)| pools::warnings(*node, &vitals.condition)));
+        health.warnings.extend(self.nodes.values().flat_map(|vitals| vitals.condition.warnings.clone()));
         health
     }
+}
+
+fn loses_large_packets(path: &PeerPath) -> bool {
+    path.round_trip.is_some() && path.large_packets == LargePackets::Lost
 }
 
 /// Whether `holds` is true for the nodes of most members of `group`.

@@ -52,7 +52,7 @@ pub(super) async fn run(args: HealthArgs) -> anyhow::Result<()> {
         }
     }
     let warnings = health.slow.iter().chain(&health.cancelled_splits).chain(&health.aged_groups);
-    let warnings = warnings.chain(&health.missing_redundancy).chain(&health.uneven_zones);
+    let warnings = warnings.chain(&health.missing_redundancy).chain(&health.uneven_zones).chain(&health.warnings);
     text.extend(warnings.map(|warning| format!("\nwarning: {warning}")));
     args.client.print(&Outcome { healthy: is_healthy, cluster: &health }, &text)?;
     ensure!(is_healthy, "the cluster is not healthy: see docs/operations/runbook.md");

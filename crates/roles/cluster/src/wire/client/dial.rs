@@ -1,21 +1,20 @@
 //! Opens a connection to a node by trying all its possible IP addresses at once.
 //!
-//! They come from DNS and from the source of the node's own connections (`sources.rs`). Either may be wrong, and a
-//! wrong address often drops packets instead of rejecting them. The first address that completes the greeting wins.
+//! They come from DNS, from earlier lookups and connections (`names.rs`), and from the source of the node's own
+//! connections (`sources.rs`). Each may be wrong, and a wrong address often drops packets instead of rejecting them.
+//! The first address that completes the greeting wins.
 
 use super::connection::{Connection, Driver, OpenError, open};
 use super::lane::{Lane, NoLink};
 use super::route::Detour;
+use crate::node_identity::NodeIdentity;
+use crate::wire::names::{HostNames, Resolved};
 use crate::wire::rejection::RejectedField;
 use futures::future::{BoxFuture, FusedFuture};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::net::SocketAddr;
-
-/// Maximum addresses of one name that are tried.
-const RESOLVED_MAX: usize = 16;
 
 type Opened = (Connection, Driver);
 
@@ -23,8 +22,8 @@ type Opened = (Connection, Driver);
 struct Race<'a> {
     lane: &'a Lane,
     address: &'a str,
-    /// The result of the name lookup, once there is one.
-    resolved: Option<io::Result<Vec<SocketAddr>>>,
+    /// The result of the name lookup, or of a recent late one.
+    resolved: Option<Resolved>,
     attempts: FuturesUnordered<BoxFuture<'a, (SocketAddr, Result<Opened, OpenError>)>>,
     in_flight: BTreeSet<SocketAddr>,
     failures: BTreeMap<SocketAddr, OpenError>,
@@ -53,14 +52,23 @@ impl Race<'_> {
     async fn run(&mut self) -> Option<Opened> {
         let common = &self.lane.common;
         let sources = &common.options.sources;
-        let mut lookup = common.options.network.resolve(self.address.to_owned()).fuse();
+        let names = &common.options.names;
+        let mut lookup = HostNames::look_up(&common.options, &common.env, self.address).fuse();
         let mut changes = sources.changes();
         let mut tried_source = None;
 
+        let late = names.late_result(self.address, common.env.clock.monotonic());
+        late.iter().for_each(|to| self.start(*to));
+        self.resolved = (!late.is_empty()).then_some(Ok(late));
+        // Without a secret there is no greeting, and a join accepts any node. A wrong node could then win.
+        let detects_wrong_node = common.identification.secret.is_some() && self.lane.node != NodeIdentity::ANY_NODE;
+        if detects_wrong_node {
+            names.remembered(self.address).into_iter().for_each(|to| self.start(to));
+        }
+
         loop {
             let source = sources.get(self.address);
-            // Without a secret there is no greeting, so a wrong node could win.
-            if source != tried_source && common.identification.secret.is_some() {
+            if source != tried_source && detects_wrong_node {
                 tried_source = source;
                 let now = common.env.clock.monotonic();
                 if let Some(candidate) = source.and_then(|source| source.candidate(self.address, now)) {
@@ -74,7 +82,10 @@ impl Race<'_> {
             tokio::select! {
                 biased;
                 Some((to, result)) = self.attempts.next() => match result {
-                    Ok(opened) => return Some(opened),
+                    Ok(opened) => {
+                        names.record_greeting(self.address, to);
+                        return Some(opened);
+                    }
                     Err(error) => {
                         tracing::debug!(node = %self.lane.node, %to, %error, "connection attempt failed");
                         self.in_flight.remove(&to);
@@ -82,7 +93,11 @@ impl Race<'_> {
                     }
                 },
                 resolved = &mut lookup => {
-                    resolved.iter().flatten().take(RESOLVED_MAX).for_each(|to| self.start(*to));
+                    for to in resolved.iter().flatten() {
+                        if !self.failures.contains_key(to) {
+                            self.start(*to);
+                        }
+                    }
                     self.resolved = Some(resolved);
                 }
                 _ = changes.changed() => {}
@@ -102,8 +117,8 @@ impl Race<'_> {
         let common = &self.lane.common;
         let timed_out = || format!("no connection within {:?}", common.options.connect_max);
         let resolved = match &self.resolved {
-            None => return timed_out(),
-            Some(Err(error)) => return error.to_string(),
+            None => return format!("no response from DNS within {:?}", common.options.connect_max),
+            Some(Err(error)) => return error.clone(),
             Some(Ok(resolved)) if resolved.is_empty() => return "the name has no address".to_owned(),
             Some(Ok(resolved)) => resolved,
         };

@@ -57,9 +57,8 @@ pub fn join<'a>(
         let env = env.in_group("joining");
         let _ends_with_the_call = env.tasks.stopping().drop_guard();
 
-        // Use DNS only. Any node may respond to a join request, so the greeting would not detect a wrong source address.
         let options =
-            PeerOptions { listens_at: request.addresses.peer().to_owned(), sources: Arc::default(), ..options };
+            PeerOptions { listens_at: request.addresses.peer().to_owned(), vitals: Arc::default(), ..options };
         let links = PeerLinks::new(request.caller, Arc::new(SeedAddress(address.to_owned())), options, env.clone());
         let link = links.link(NodeIdentity::ANY_NODE);
 

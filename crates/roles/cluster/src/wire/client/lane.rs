@@ -30,8 +30,10 @@ pub(super) struct Lane {
 }
 
 enum State {
-    Idle,
     /// Attempts are numbered, so that an abandoned one cannot overwrite the state of the next.
+    Idle {
+        attempt: u64,
+    },
     Connecting {
         attempt: u64,
         address: String,
@@ -62,10 +64,10 @@ enum Step {
 impl State {
     fn attempt(&self) -> u64 {
         match self {
-            State::Idle => 0,
-            State::Connecting { attempt, .. } | State::Ready { attempt, .. } | State::Waiting { attempt, .. } => {
-                *attempt
-            }
+            State::Idle { attempt }
+            | State::Connecting { attempt, .. }
+            | State::Ready { attempt, .. }
+            | State::Waiting { attempt, .. } => *attempt,
         }
     }
 
@@ -78,7 +80,7 @@ impl State {
             {
                 Step::Fail(reason.clone())
             }
-            State::Idle | State::Ready { .. } | State::Connecting { .. } | State::Waiting { .. } => {
+            State::Idle { .. } | State::Ready { .. } | State::Connecting { .. } | State::Waiting { .. } => {
                 Step::Connect(self.attempt() + 1)
             }
         }
@@ -94,7 +96,7 @@ impl Lane {
             common,
             takes_chunks: AtomicBool::new(false),
             has_large_reads: AtomicBool::new(false),
-            state: watch::Sender::new(State::Idle),
+            state: watch::Sender::new(State::Idle { attempt: 0 }),
             backoff,
         }
     }
@@ -102,8 +104,20 @@ impl Lane {
     /// Waits for the connection. Cancel-safe: connecting continues in the background.
     ///
     /// # Errors
-    /// [`NoLink`] if the node is unknown or the lane is backing off after a failure.
+    /// [`NoLink`] if the node is unknown, the path is closed, or the lane is backing off after a failure.
     pub async fn connection(self: &Arc<Self>) -> Result<Connection, NoLink> {
+        if self.is_closed() {
+            return Err(NoLink(format!("the path to node {} loses large packets", self.node)));
+        }
+        self.connection_for_probes().await
+    }
+
+    pub fn is_closed(&self) -> bool {
+        self.common.options.vitals.is_closed(self.node)
+    }
+
+    /// Like [`Lane::connection`], also on a closed path.
+    pub async fn connection_for_probes(self: &Arc<Self>) -> Result<Connection, NoLink> {
         let mut changes = self.state.subscribe();
         loop {
             let peer = self.common.peers.dial_address(self.node);
@@ -131,10 +145,15 @@ impl Lane {
 
     /// The connection, if it is open now.
     pub fn connected(&self) -> Option<Connection> {
-        let peer = self.common.peers.dial_address(self.node)?;
+        let peer = self.common.peers.dial_address(self.node).filter(|_| !self.is_closed())?;
         let state = self.state.borrow();
         let State::Ready { connection, .. } = &*state else { return None };
         connection.leads_to(&peer.address).then(|| connection.clone().to(peer.incarnation))
+    }
+
+    /// Lets the next call open a new connection. The present one closes after its open calls.
+    pub fn reconnect(&self) {
+        self.state.send_modify(|state| *state = State::Idle { attempt: state.attempt() + 1 });
     }
 
     /// Waits until the connection is lost or replaced. Cancel-safe.
@@ -182,6 +201,7 @@ impl Lane {
         };
 
         tracing::debug!(node = %self.node, lane = self.name, reason, "no connection");
+        self.common.suspected.lock().insert(self.node);
         let wait = self.backoff.lock().next_wait(&*self.common.env.random).unwrap_or_default();
         let until = self.common.env.clock.monotonic() + wait;
         self.become_if_current(attempt, || State::Waiting { attempt, address, until, reason, source });

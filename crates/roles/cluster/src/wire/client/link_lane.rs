@@ -45,7 +45,7 @@ impl LinkLane {
 
     /// The link, if it is open and leads to the node's current address and incarnation.
     pub fn current(&self) -> Option<Link> {
-        self.state.borrow().link_to(&self.peer()?).cloned()
+        self.state.borrow().link_to(&self.peer()?).filter(|_| !self.messages.is_closed()).cloned()
     }
 
     /// Waits for the link, unless an attempt has failed since the HTTP/2 connection was opened. Cancel-safe.
@@ -146,6 +146,7 @@ impl LinkLane {
         if let Err(error) = ended {
             tracing::info!(%node, lane, reason = %error, "connection lost");
             calls.fail(&error.to_string());
+            common.suspected.lock().insert(node);
         }
     }
 }

@@ -3,10 +3,11 @@
 use super::connection::Connection;
 use super::dial::dial;
 use super::lane::Lane;
+use super::large_probes::{LargeProbes, Outcome, PADDING_BYTES};
 use super::route::Detour;
 use super::{Common, PeerLinks};
-use crate::vitals::{NodeVitals, Probe};
-use anabranch_proto::peer::v1::Empty;
+use crate::vitals::{LargePackets, NodeVitals, Probe};
+use anabranch_proto::peer::v1::ProbeRequest;
 use anabranch_proto::peer::v1::replica_messages_client::ReplicaMessagesClient;
 use anabranch_types::NodeId;
 use futures::future::{BoxFuture, join, join_all};
@@ -26,23 +27,28 @@ impl PeerLinks {
         self.common.options.vitals.network_round_trip()
     }
 
+    /// The median among the nodes that have synced recently. A commit does not wait for the slowest.
+    pub fn sync_latency(&self) -> Duration {
+        self.common.options.vitals.sync_latency()
+    }
+
     /// Probes `node` until it or this node is removed. The results are in [`crate::PeerOptions::vitals`].
     pub fn probe(&self, node: NodeId) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let Common { options, env, peers, identification, .. } = &*self.common;
             let lane = Arc::clone(&self.link(node).messages);
             let turn = identification.this.node.0.wrapping_add(node.0) as usize;
-            let mut chooser = RouteChooser { lane: &lane, direct_probes: 0, turn };
+            let mut chooser = RouteChooser { lane: &lane, direct_probes: 0, turn, large: LargeProbes::default() };
 
             while peers.peer(node).is_some() && options.removed.get().is_none() {
                 let began = env.clock.monotonic();
-                let probe = match lane.connection().await {
-                    Ok(connection) => send_probe(&self.common, connection).await,
+                let probe = match lane.connection_for_probes().await {
+                    Ok(connection) => send_probe(&self.common, connection, 0).await,
                     Err(_) => None,
                 };
-                let has_responded = probe.is_some();
+                let round_trip = probe.as_ref().map(|probe| probe.round_trip);
                 options.vitals.record(node, began, probe);
-                join(chooser.review(has_responded), env.tick(options.ping_every)).await;
+                join(chooser.review(round_trip), env.tick(options.ping_every)).await;
             }
 
             chooser.set_relay(None);
@@ -51,14 +57,16 @@ impl PeerLinks {
     }
 }
 
-async fn send_probe(common: &Common, connection: Connection) -> Option<Probe> {
+async fn send_probe(common: &Common, connection: Connection, padding_bytes: usize) -> Option<Probe> {
     let socket = connection.route().socket;
     let relay = connection.route().detour.as_ref().map(|detour| detour.relay);
     let origin = connection.origin();
     let client = ReplicaMessagesClient::with_origin(connection, origin);
     let mut client = client.max_decoding_message_size(common.options.message_bytes_max);
+    let request = ProbeRequest { padding: vec![0; padding_bytes].into() };
+
     let began = common.env.clock.monotonic();
-    let vitals = match timeout(common.options.connect_max, client.probe(Empty {})).await.ok()? {
+    let vitals = match timeout(common.options.connect_max, client.probe(request)).await.ok()? {
         Ok(reply) => reply.into_inner().into(),
         // An older version.
         Err(status) if status.code() == Code::Unimplemented => NodeVitals::default(),
@@ -74,13 +82,18 @@ struct RouteChooser<'a> {
     direct_probes: u32,
     /// Selects the next relay to try. It differs between pairs of nodes, which spreads them over the relays.
     turn: usize,
+    large: LargeProbes,
 }
 
 impl RouteChooser<'_> {
-    /// Tries the other routes, unless the node has responded on the direct one.
-    async fn review(&mut self, has_responded: bool) {
+    /// Tries the other routes, unless the direct one works. `round_trip` is `None` if the last probe failed.
+    async fn review(&mut self, round_trip: Option<Duration>) {
         let Lane { common, node, .. } = self.lane;
-        if has_responded {
+        let works = match round_trip {
+            Some(round_trip) => self.carries_large_packets(round_trip).await,
+            None => false,
+        };
+        if works {
             let is_relayed = common.detours.lock().contains_key(node);
             self.direct_probes = if is_relayed && self.try_route(None).await { self.direct_probes + 1 } else { 0 };
             if self.direct_probes >= DIRECT_PROBES_MIN {
@@ -106,11 +119,42 @@ impl RouteChooser<'_> {
         }
     }
 
+    /// Sends a large probe on the current route if one is due. True unless large packets are known to be lost.
+    async fn carries_large_packets(&mut self, round_trip: Duration) -> bool {
+        let Lane { common, node, .. } = self.lane;
+        let vitals = &common.options.vitals;
+        let began = common.env.clock.monotonic();
+        let is_suspected = common.suspected.lock().remove(node);
+        if !is_suspected && !self.large.is_due(vitals.doubts_a_path(), began) {
+            return true;
+        }
+
+        let relay = common.detours.lock().get(node).map(|detour| detour.relay);
+        let has_arrived = self.try_route(relay).await;
+        let now = common.env.clock.monotonic();
+        let outcome = match now - began {
+            _ if has_arrived => Outcome::Arrived,
+            took if took >= common.options.connect_max => Outcome::TimedOut,
+            _ => Outcome::Failed,
+        };
+
+        let was_lost = self.large.state() == LargePackets::Lost;
+        self.large.record(outcome, round_trip, now);
+        vitals.record_large_packets(*node, self.large.state());
+        let is_lost = self.large.state() == LargePackets::Lost;
+        match (was_lost, is_lost) {
+            (false, true) => tracing::warn!(%node, "the path to the node loses large packets: check the MTU along it"),
+            (true, false) => tracing::info!(%node, "the path to the node no longer loses large packets"),
+            _ => {}
+        }
+        has_arrived || !is_lost
+    }
+
     async fn try_relay(&self, relay: NodeId) -> Option<NodeId> {
         self.try_route(Some(relay)).await.then_some(relay)
     }
 
-    /// Whether the node responds on a new connection through `relay`, or on a direct one.
+    /// Whether the node responds to a large probe on a new connection through `relay`, or on a direct one.
     async fn try_route(&self, relay: Option<NodeId>) -> bool {
         let Lane { common, node, .. } = self.lane;
         let Some(peer) = common.peers.dial_address(*node) else { return false };
@@ -118,7 +162,7 @@ impl RouteChooser<'_> {
         let Ok((connection, driver)) = dial(self.lane, &peer.address, detour).await else { return false };
         tokio::select! {
             biased;
-            probe = send_probe(common, connection.to(peer.incarnation)) => probe.is_some(),
+            probe = send_probe(common, connection.to(peer.incarnation), PADDING_BYTES) => probe.is_some(),
             _ = driver => false,
         }
     }
@@ -135,6 +179,8 @@ impl RouteChooser<'_> {
         }
         if let Some(relay) = relay {
             detours.insert(node, Detour::new(relay, node));
+            // Small messages can keep a direct connection alive, and the links would follow its route.
+            self.lane.reconnect();
             tracing::warn!(%node, %relay, "the direct path to the node is broken; connecting through a relay");
         }
     }

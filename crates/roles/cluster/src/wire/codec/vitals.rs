@@ -1,6 +1,8 @@
 //! The response to a probe.
 
-use crate::vitals::{NodeCondition, NodeVitals, PeerPath, PoolShortage, SurveySummary, TierAccess, UsersFileState};
+use crate::vitals::{
+    LargePackets, NodeCondition, NodeVitals, PeerPath, PoolShortage, SurveySummary, TierAccess, UsersFileState,
+};
 use anabranch_proto::peer::v1 as proto;
 use anabranch_types::{GroupId, NodeId};
 use std::time::Duration;
@@ -16,6 +18,12 @@ impl From<NodeVitals> for proto::ProbeReply {
             round_trip_micros: path.round_trip.map(micros),
             lasted_micros: micros(path.lasted),
             relay: path.relay.map(|relay| relay.0),
+            large_packets: i32::from(match path.large_packets {
+                LargePackets::Untested => proto::LargePackets::Unspecified,
+                LargePackets::Pass => proto::LargePackets::Pass,
+                LargePackets::Doubtful => proto::LargePackets::Doubtful,
+                LargePackets::Lost => proto::LargePackets::Lost,
+            }),
         });
         let survey = survey.map(|summary| proto::SurveySummary {
             down: summary.down.into_iter().map(|node| node.0).collect(),
@@ -39,6 +47,10 @@ impl From<NodeVitals> for proto::ProbeReply {
 
         proto::ProbeReply {
             survey,
+            padding: Default::default(),
+            is_withdrawn: condition.is_withdrawn,
+            faults: condition.faults,
+            warnings: condition.warnings,
             diverged: diverged.map(|(group, node)| proto::DivergedReplica { group: group.0, node: node.0 }).collect(),
             paths: paths.collect(),
             sync_micros: condition.sync_latency.map(micros),
@@ -70,7 +82,13 @@ impl From<proto::ProbeReply> for NodeVitals {
         let paths = reply.paths.into_iter().map(|path| {
             let round_trip = path.round_trip_micros.map(Duration::from_micros);
             let lasted = Duration::from_micros(path.lasted_micros);
-            (NodeId(path.node), PeerPath { round_trip, lasted, relay: path.relay.map(NodeId) })
+            let large_packets = match path.large_packets() {
+                proto::LargePackets::Unspecified => LargePackets::Untested,
+                proto::LargePackets::Pass => LargePackets::Pass,
+                proto::LargePackets::Doubtful => LargePackets::Doubtful,
+                proto::LargePackets::Lost => LargePackets::Lost,
+            };
+            (NodeId(path.node), PeerPath { round_trip, lasted, relay: path.relay.map(NodeId), large_packets })
         });
 
         let shortages =
@@ -82,6 +100,9 @@ impl From<proto::ProbeReply> for NodeVitals {
             is_disk_slow: reply.is_disk_slow,
             is_memory_exhausted: reply.is_memory_exhausted,
             shortages: shortages.collect(),
+            is_withdrawn: reply.is_withdrawn,
+            faults: reply.faults,
+            warnings: reply.warnings,
             tier_fault: reply.tier_fault,
             tier_access,
             stalled_groups: reply.stalled_groups.into_iter().map(GroupId).collect(),
@@ -115,7 +136,7 @@ mod tests {
         fn vitals_read_back(
             paths: BTreeMap<u64, (Option<u64>, u64, Option<u64>)>,
             sync_micros: Option<u64>,
-            is_disk_slow: bool,
+            (is_disk_slow, is_withdrawn, faults, warnings) in any::<(bool, bool, Vec<String>, Vec<String>)>(),
             (is_memory_exhausted, shortages) in any::<(bool, Vec<(String, bool, Option<String>)>)>(),
             stalled: BTreeSet<u32>,
             diverged: BTreeSet<(u32, u64)>,
@@ -125,7 +146,7 @@ mod tests {
             tier_access in 0..=4,
         ) {
             let paths = paths.into_iter().map(|(node, (round_trip_micros, lasted_micros, relay))| {
-                proto::PeerPath { node, round_trip_micros, lasted_micros, relay }
+                proto::PeerPath { node, round_trip_micros, lasted_micros, relay, large_packets: (node % 4) as i32 }
             });
             let paths = paths.collect();
             let stalled_groups = stalled.into_iter().collect();
@@ -141,8 +162,9 @@ mod tests {
             let reply = proto::ProbeReply {
                 paths, sync_micros, is_disk_slow, is_memory_exhausted, stalled_groups, users_file, survey, tier_fault,
                 diverged: diverged.into_iter().map(|(group, node)| proto::DivergedReplica { group, node }).collect(),
-                tier_access,
+                tier_access, is_withdrawn, faults, warnings,
                 shortages: shortages.collect(),
+                padding: Default::default(),
             };
             prop_assert_eq!(proto::ProbeReply::from(NodeVitals::from(reply.clone())), reply);
         }

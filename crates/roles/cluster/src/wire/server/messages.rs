@@ -13,6 +13,7 @@ use anabranch_proto::peer::v1::ask_reply::Outcome;
 use anabranch_proto::peer::v1::replica_messages_server::ReplicaMessages;
 use anabranch_proto::peer::v1::{
     AskReply, AskRequest, CheckKeyReply, CheckKeyRequest, Empty, EpochReply, EpochRequest, IntroduceReply, ProbeReply,
+    ProbeRequest,
 };
 use anabranch_runtime::Clock;
 use anabranch_types::{KmsKeyId, StreamUid, WrappedKey};
@@ -69,8 +70,9 @@ impl ReplicaMessages for Messages {
         Ok(Response::new(IntroduceReply { sources: self.sources.export(self.clock.monotonic()) }))
     }
 
-    async fn probe(&self, _: Request<Empty>) -> Result<Response<ProbeReply>, Status> {
-        Ok(Response::new(self.vitals.own(self.clock.monotonic()).into()))
+    async fn probe(&self, request: Request<ProbeRequest>) -> Result<Response<ProbeReply>, Status> {
+        let padding = request.into_inner().padding;
+        Ok(Response::new(ProbeReply { padding, ..self.vitals.own(self.clock.monotonic()).into() }))
     }
 
     async fn check_key(&self, request: Request<CheckKeyRequest>) -> Result<Response<CheckKeyReply>, Status> {

@@ -1,12 +1,13 @@
 use super::{GROUP, catalog, survey};
 use crate::node::monitor::Diagnosis;
 use anabranch_catalog::{Command, CreateCoordinationGroup, ShardMap};
-use anabranch_cluster::{NodeVitals, PeerPath};
+use anabranch_cluster::{LargePackets, NodeVitals, PeerPath};
 use anabranch_types::NodeId;
 use std::time::Duration;
 
 fn path(millis: Option<u64>, seconds: u64) -> PeerPath {
-    PeerPath { round_trip: millis.map(Duration::from_millis), lasted: Duration::from_secs(seconds), relay: None }
+    let round_trip = millis.map(Duration::from_millis);
+    PeerPath { round_trip, lasted: Duration::from_secs(seconds), relay: None, large_packets: LargePackets::Pass }
 }
 
 /// The view of node `this`. All paths between three nodes are good, except the `unusual` ones.
@@ -43,6 +44,27 @@ fn the_catalog_or_half_of_the_nodes_with_replicas_keep_a_node_ready() {
             .is_cut_off()
     };
     assert_eq!([1, 2, 3].map(is_cut_off_alone), [false, true, false]);
+}
+
+#[test]
+fn a_node_that_loses_large_packets_withdraws_only_from_a_majority_that_works_without_it() {
+    let map = catalog(3).shard_map();
+    let with = |large_packets| PeerPath { large_packets, ..path(Some(1), 60) };
+    let lost = with(LargePackets::Lost);
+    let withdraws = |to_second, between| {
+        at(3, &map, &[(3, 1, lost), (3, 2, to_second), (1, 2, between), (2, 1, between)]).should_withdraw()
+    };
+
+    assert!(withdraws(lost, with(LargePackets::Pass)));
+    assert!(withdraws(path(None, 1), with(LargePackets::Pass)));
+    assert!(!withdraws(with(LargePackets::Pass), with(LargePackets::Pass)), "a relay serves the other path");
+    for between in [lost, with(LargePackets::Doubtful), with(LargePackets::Untested), path(None, 60)] {
+        assert!(!withdraws(lost, between), "{between:?}");
+    }
+
+    let healthy = at(1, &map, &[(1, 3, lost)]);
+    assert!(!healthy.should_withdraw());
+    assert!(healthy.faults()[0].starts_with("the path from node 1 to node 3 loses large packets: check the MTU"));
 }
 
 #[test]
