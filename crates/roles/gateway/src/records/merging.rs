@@ -5,6 +5,7 @@
 //! each of its groups. A call never waits for others while a turn is free.
 //!
 //! A turn lasts until the batch's last put has ended. With a turn for each group, only the slowest would get large puts.
+//! Only calls for the same groups share turns, so no call waits for a group that it does not use.
 //!
 //! The waiting calls drive their puts together, so a put needs no task, and it ends with the last of them.
 
@@ -14,13 +15,12 @@ use super::send::{self, SentPart, SentRecord};
 use crate::gateway::Gateway;
 use anabranch_api::{Numbering, RequestContext};
 use anabranch_catalog::StreamMap;
-use anabranch_cluster::PeerLinks;
 use anabranch_runtime::Holder;
 use anabranch_types::{GroupId, MapVersion, Monotonic, RecordId, RequestId, StreamUid, WriterId};
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared, WeakShared, join_all};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::oneshot::{self, error::TryRecvError};
@@ -37,15 +37,17 @@ const MERGED_RECORDS_MAX: usize = 4_000;
 const MERGED_SMALL_ITEM_BYTES: usize = 8 << 10;
 /// A batch then leaves without a turn, so that `pacing.rs` sees the backlog of a slow group.
 const WAIT_MAX: Duration = Duration::from_millis(400);
-/// Each such part of the round trip between nodes allows as many turns again.
-const DISTANCE_STEP: Duration = Duration::from_millis(2);
+/// Each such part of the time that a put waits for the network and the disks allows as many turns again.
+const WAITING_STEP: Duration = Duration::from_millis(2);
+/// A sync can seem this long only because the CPUs are busy.
+const SYNC_NOISE: Duration = Duration::from_millis(2);
 
 /// When a gateway merges calls.
 #[derive(Debug, Clone, Copy)]
 pub struct MergeOptions {
     /// Smaller calls never wait. Their leader gives them a shared log entry.
     pub call_records_min: usize,
-    /// The batches that one stream may have in flight to nearby groups.
+    /// The batches that one stream may have in flight to nearby groups with fast disks.
     pub turns: usize,
 }
 
@@ -66,6 +68,9 @@ struct QueueKey {
     stream: StreamUid,
     version: MapVersion,
     has_ids: bool,
+    groups: Vec<GroupId>,
+    /// A queue can live for days, so a change of the network or the disks starts another.
+    turns: usize,
 }
 
 struct Queue {
@@ -119,15 +124,28 @@ pub(super) fn suits(
     records: &[IndexedRecord],
     deadline: Monotonic,
 ) -> bool {
-    let shards = map.open_count() as usize;
-    (gateway.options.merging.call_records_min..shards * SHARD_RECORDS_MAX).contains(&records.len())
+    let is_thin_for = |shards: usize| {
+        records.len() < shards * SHARD_RECORDS_MAX && plain_bytes_max(records) < shards * SHARD_BYTES_MAX
+    };
+    let may_wait = records.len() >= gateway.options.merging.call_records_min
+        && is_thin_for(map.open_count() as usize)
         // Produce has merged its waiting records already.
         && !matches!(context.numbering, Numbering::Given(_))
         // A merged put has the latest deadline of its parts, which no client's deadline may precede.
         && gateway.env.clock.monotonic() + gateway.options.put_timeout + WAIT_MAX <= context.deadline
         && gateway.time_left(deadline) > 2 * WAIT_MAX
-        && plain_bytes_max(records) < shards * SHARD_BYTES_MAX
-        && !gateway.pacing.is_short()
+        && !gateway.pacing.is_short();
+    if !may_wait {
+        return false;
+    }
+
+    let mut shards =
+        Vec::from_iter(records.iter().map(|(_, record)| shard_of(map, record)).map(|shard| (shard.id, shard.group)));
+    shards.sort_unstable();
+    shards.dedup();
+    let groups = BTreeSet::from_iter(shards.iter().map(|(_, group)| *group));
+    // The records for healthy groups would wait for the turn that a slow one holds.
+    is_thin_for(shards.len()) && !groups.into_iter().any(|group| gateway.pacing.is_slow(group))
 }
 
 /// Returns the outcome of `records` in each of their groups. `ids` are by position, or empty.
@@ -150,7 +168,13 @@ pub(super) async fn send(
     };
     let parts: Vec<Arc<WaitingPart>> = by_group.into_iter().map(part_of).collect();
 
-    let key = QueueKey { stream: map.stream.uid, version: map.stream.version, has_ids: !ids.is_empty() };
+    let key = QueueKey {
+        stream: map.stream.uid,
+        version: map.stream.version,
+        has_ids: !ids.is_empty(),
+        groups: parts.iter().map(|part| part.group).collect(),
+        turns: turns(gateway),
+    };
     let puts = queue_of(gateway, key).join(gateway, map, &parts);
     let outcomes = parts.into_iter().zip(puts).map(|(part, (put, nth))| async move {
         let _owned = part;
@@ -159,16 +183,21 @@ pub(super) async fn send(
     join_all(outcomes).await
 }
 
+/// A put that waits for the network or a disk uses no core. It waits for up to two syncs, because one may be running.
+fn turns(gateway: &Gateway) -> usize {
+    let waiting = gateway.options.peers.as_ref().map_or(Duration::ZERO, |peers| {
+        peers.network_round_trip() + 2 * peers.sync_latency().saturating_sub(SYNC_NOISE)
+    });
+    gateway.options.merging.turns * (1 + waiting.div_duration_f32(WAITING_STEP) as usize)
+}
+
 fn queue_of(gateway: &Gateway, key: QueueKey) -> Arc<Queue> {
     let mut queues = gateway.merge_queues.0.lock();
     if let Some(queue) = queues.get(&key).and_then(Weak::upgrade) {
         return queue;
     }
 
-    // A put that waits for the network uses no core.
-    let round_trip = gateway.options.peers.as_ref().map_or(Duration::ZERO, PeerLinks::network_round_trip);
-    let turns = gateway.options.merging.turns * (1 + round_trip.div_duration_f32(DISTANCE_STEP) as usize);
-    let queue = Arc::new(Queue { turns: Arc::new(Semaphore::new(turns)), open: Mutex::default() });
+    let queue = Arc::new(Queue { turns: Arc::new(Semaphore::new(key.turns)), open: Mutex::default() });
     queues.retain(|_, queue| queue.strong_count() > 0);
     queues.insert(key, Arc::downgrade(&queue));
     queue

@@ -129,6 +129,13 @@ impl Pacing {
         self.calls.lock().total() > self.bytes_max
     }
 
+    /// Whether a put to `group` has just been slow, or has failed.
+    pub fn is_slow(&self, group: GroupId) -> bool {
+        let pacing = self.of(group);
+        let state = pacing.state.lock();
+        state.is_failing || state.is_slow(Instant::now())
+    }
+
     fn of(&self, group: GroupId) -> Arc<GroupPacing> {
         Arc::clone(self.groups.lock().entry(group).or_insert_with(GroupPacing::new))
     }
@@ -220,7 +227,7 @@ impl GroupPacing {
         let now = Instant::now();
         let state = self.state.lock();
         let is_quiet = state.sent.bytes + bytes <= QUIET_BYTES_MAX;
-        !is_quiet && (state.sent.oldest_age(now) >= SLOW_AFTER || now < state.slow_until)
+        !is_quiet && state.is_slow(now)
     }
 
     /// Admits a put ahead of those that wait, and into a full window, if its stream stays within its part. The larger
@@ -256,6 +263,10 @@ impl GroupPacing {
 }
 
 impl State {
+    fn is_slow(&self, now: Instant) -> bool {
+        self.sent.oldest_age(now) >= SLOW_AFTER || now < self.slow_until
+    }
+
     fn window_bytes(&mut self, now: Instant) -> usize {
         if now - self.finished_at >= IDLE_MAX {
             self.window = FIRST_WINDOW;

@@ -28,16 +28,17 @@ fn call(number: u8) -> RequestContext {
 }
 
 async fn put(world: &World, call: RequestContext) -> Result<(), ErrorCode> {
-    put_to(world, call, None).await
+    put_to(world, call, &[]).await
 }
 
-/// Each record holds its call's number and its position. Checks that a result names the shard of its own record.
-async fn put_to(world: &World, call: RequestContext, explicit_hash_key: Option<HashKey>) -> Result<(), ErrorCode> {
+/// Each record holds its call's number and its position, and gets the next of `hash_keys`, if any. Checks that a result
+/// names the shard of its own record.
+async fn put_to(world: &World, call: RequestContext, hash_keys: &[HashKey]) -> Result<(), ErrorCode> {
     let number = call.request_id.0 as u8;
-    let entry = |position| PutEntry {
+    let entry = |position: u8| PutEntry {
         data: vec![number, position].into(),
         partition_key: PartitionKey::new(format!("{number}.{position}")).unwrap(),
-        explicit_hash_key,
+        explicit_hash_key: hash_keys.iter().cycle().nth(position.into()).copied(),
     };
     let request = PutRecords { stream: named("orders"), entries: (0..RECORDS).map(entry).collect() };
     let results = world.gateway.put_records(&call, request).await.map_err(|error| error.code)?.results;
@@ -73,25 +74,54 @@ async fn calls_that_arrive_during_a_put_share_the_next_and_keep_their_identities
     assert_eq!(stored, ids);
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_turn_lasts_until_the_slowest_group_replies_but_a_call_awaits_only_its_own_groups() {
+/// A stream in two groups, of which the first takes `put_time`. Also returns a hash key in each shard of the second.
+fn world_with_a_slow_group(put_time: Duration) -> (World, Vec<HashKey>) {
     let storage = Arc::new(FakeStorage::default());
     let mut world = World::of_groups(2, FEATURE_LEVEL, Arc::clone(&storage) as _, GatewayOptions::default());
     world.storage = storage;
     let map = world.active("orders", 64);
     let slow = map.shards()[0].group;
-    let fast_shard = map.shards().iter().find(|shard| shard.group != slow).unwrap();
     *world.storage.put_time.lock() = Some(PUT_TIME);
-    *world.storage.slow.lock() = Some((slow, 5 * PUT_TIME));
+    *world.storage.slow.lock() = Some((slow, put_time));
 
+    let fast_shards = map.shards().iter().filter(|shard| shard.group != slow);
+    (world, fast_shards.map(|shard| shard.range.start()).collect())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_turn_lasts_until_the_slowest_group_replies_but_calls_for_other_groups_do_not_wait() {
+    let (world, fast_keys) = world_with_a_slow_group(5 * PUT_TIME);
     let begun = Instant::now();
-    let ends_at = async |number: u8, key| {
-        world.pass(u32::from(number - 1) * 2 * PUT_TIME).await;
-        put_to(&world, call(number), key).await.map(|()| begun.elapsed())
+    let ends_at = async |number: u8, keys| {
+        world.pass(u32::from(number - 1) * PUT_TIME).await;
+        put_to(&world, call(number), keys).await.map(|()| begun.elapsed())
     };
-    let ends = join!(ends_at(1, None), ends_at(2, None), ends_at(3, Some(fast_shard.range.start())));
-    assert_eq!(ends, (Ok(5 * PUT_TIME), Ok(10 * PUT_TIME), Ok(6 * PUT_TIME)));
-    assert_eq!(calls_by_put(&world), [vec![1], vec![2, 3]]);
+
+    let ends = join!(ends_at(1, &[]), ends_at(2, &[]), ends_at(3, &fast_keys), ends_at(4, &[]));
+    assert_eq!(ends, (Ok(5 * PUT_TIME), Ok(10 * PUT_TIME), Ok(3 * PUT_TIME), Ok(10 * PUT_TIME)));
+    assert_eq!(calls_by_put(&world), [vec![1], vec![2, 4], vec![3]]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_call_waits_for_a_turn_while_one_of_its_groups_is_slow() {
+    let slow_time = 20 * PUT_TIME;
+    let (world, _) = world_with_a_slow_group(slow_time);
+    let takes = async |number: u8, after| {
+        world.pass(after).await;
+        let begun = Instant::now();
+        put(&world, call(number)).await.map(|()| begun.elapsed())
+    };
+
+    let times = join!(takes(1, Duration::ZERO), takes(2, slow_time / 2), takes(3, slow_time / 2));
+    assert_eq!(times, (Ok(slow_time), Ok(slow_time), Ok(slow_time)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn calls_for_one_shard_are_not_merged() {
+    let (world, map) = world();
+    let key = [map.shards()[0].range.start()];
+    assert_eq!(join_all((1..=3).map(|number| put_to(&world, call(number), &key))).await, [Ok(()); 3]);
+    assert_eq!(calls_by_put(&world), [[1], [2], [3]]);
 }
 
 #[tokio::test(start_paused = true)]
