@@ -4,6 +4,7 @@ anabranch_telemetry::declare_metrics! {
     histogram apply_seconds = "anabranch_consensus_apply_seconds",
         "Duration of applying one batch of committed entries";
     histogram flush_seconds = "anabranch_consensus_flush_seconds", "Duration of flushing one group's applied state";
+    counter elections_won = "anabranch_consensus_elections_won_total", "Terms in which a replica of this node became leader";
     counter snapshots_created = "anabranch_consensus_snapshots_made_total", "Snapshots created for lagging replicas";
     counter snapshots_installed = "anabranch_consensus_snapshots_installed_total",
         "Snapshots installed from other replicas";

@@ -36,9 +36,12 @@ async fn pace(raft: Raft<RaftTypes, MachineAdapter>, options: GroupOptions) {
     let is_elected = |vote: RaftVote| vote.committed && vote.leader_id.voted_for == this;
     let mut votes = raft.watch_vote_progress();
     let metrics = raft.metrics();
-    let mut last_lease = None;
+    let mut last_lease: Option<(Option<RaftVote>, _)> = None;
     let mut silence = Duration::ZERO;
     while let Ok(vote) = votes.wait_until(|vote| vote.is_some_and(is_elected)).await {
+        if last_lease.is_none_or(|(last_vote, _)| last_vote != vote) {
+            crate::metrics::elections_won().increment(1);
+        }
         let began = Instant::now();
         RaftTypes::sleep(options.transport.until_heartbeat(options.heartbeat)).await;
 

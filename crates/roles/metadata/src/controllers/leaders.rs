@@ -111,8 +111,8 @@ async fn balance(service: &MetadataService, map: &ShardMap, fitness: &Fitness, b
     let state_of = |node| map.node(node).map(|node| node.state);
     let Some(to) = successor(&group.status(), state_of, ineligible, faults) else { return };
     match group.transfer_leader(to, HANDOVER_TIMEOUT).await {
-        Ok(()) => tracing::info!(group = %group.id(), %to, "leadership handed over"),
-        Err(error) => tracing::info!(group = %group.id(), %to, %error, "leadership transfer failed"),
+        Ok(()) => tracing::info!(group = %group.id(), to_replica = %to, "leadership handed over"),
+        Err(error) => tracing::info!(group = %group.id(), to_replica = %to, %error, "leadership transfer failed"),
     }
 }
 
@@ -121,14 +121,14 @@ async fn hand_over(leader: &dyn StorageNode, step: &LeaderMove) {
     let group = step.group;
     for to in iter::once(step.to).chain(step.fallbacks.iter().copied()) {
         match tokio::time::timeout(HANDOVER_TIMEOUT, leader.transfer_leader(group, to)).await {
-            Ok(Ok(())) => tracing::info!(%group, %to, "leadership moved"),
+            Ok(Ok(())) => tracing::info!(%group, to_replica = %to, "leadership moved"),
             Ok(Err(error)) => {
-                tracing::info!(%group, %to, %error, "leadership transfer failed");
+                tracing::info!(%group, to_replica = %to, %error, "leadership transfer failed");
                 if matches!(error, NodeError::Unavailable { .. }) {
                     continue;
                 }
             }
-            Err(_) => tracing::info!(%group, %to, "leadership transfer timed out"),
+            Err(_) => tracing::info!(%group, to_replica = %to, "leadership transfer timed out"),
         }
         break;
     }
