@@ -356,9 +356,9 @@ async fn write(
         let all = async {
             while let Some(line) = lines.recv().await {
                 let (place, mut record, _memory) = line?;
-                drop(space.wait_for(Backlog::has_space).await?);
+                let written = space.wait_for(Backlog::has_space).await?.recently_written();
                 if let Some(turns) = &mut turns {
-                    turns.set_keys(&mut record, producer).await;
+                    turns.set_keys(&mut record, written, producer).await;
                 }
                 let (slot, cost) = (issued.reserve().await?, pace::cost(&record.data));
                 backlog.send_modify(|backlog| backlog.add(cost));

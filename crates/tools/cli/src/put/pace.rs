@@ -33,7 +33,11 @@ impl Backlog {
     }
 
     pub fn has_space(&self) -> bool {
-        self.pending < BACKLOG_MIN.max(self.written[0] + self.written[1])
+        self.pending < BACKLOG_MIN.max(self.recently_written())
+    }
+
+    pub fn recently_written(&self) -> usize {
+        self.written[0] + self.written[1]
     }
 
     pub fn add(&mut self, cost: usize) {

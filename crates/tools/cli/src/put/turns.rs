@@ -1,6 +1,6 @@
 //! The keys of a `put` without a key option.
 //!
-//! Each open shard has one partition key, which keeps its lines in order. Its hash key changes a few times a second,
+//! Each open shard has one partition key, which keeps its lines in order. Its hash key changes about ten times a second,
 //! because a stream takes a constant one for a hot key, and does not split its shard. It cannot change with each line:
 //! a node writes a partition key under another hash key only after its earlier records.
 
@@ -9,15 +9,15 @@ use crate::stream::{middle, range};
 use anabranch_client::proto::Shard;
 use anabranch_client::{Client, Producer, UserRecord};
 use std::ops::RangeInclusive;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::sync::watch;
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 /// The least cost that is sent under one hash key: a tenth of a second at a shard's default limits.
 const RUN_COST_MIN: usize = 100;
-/// A faster shard gets this many hash keys in one to two periods.
-const RUNS: usize = 6;
-const PERIOD: Duration = Duration::from_secs(1);
+/// The cost that a faster shard has accepted recently, divided by this. A throttled shard's demand includes its retries, so
+/// one hash key must have well under a sixth of it.
+const RUNS: usize = 16;
 /// 2^16 divided by the golden ratio. Any few consecutive multiples are spread evenly.
 const STEP: u16 = 40_503;
 
@@ -33,9 +33,6 @@ pub(super) struct Turns {
     place: u16,
     /// The cost of the lines with those keys.
     run: usize,
-    /// The cost of the lines of the previous period, and of the current one.
-    sent: [usize; 2],
-    period_start: Instant,
 }
 
 /// Lists the shards for [`Turns`].
@@ -45,21 +42,27 @@ impl Turns {
     pub fn new(shards: &[Shard]) -> anyhow::Result<(Self, Reshards)> {
         let windows = windows_of(shards)?;
         let (sender, listed) = watch::channel(windows.clone());
-        let turns = Turns { listed, windows, next: 0, place: 0, run: 0, sent: [0; 2], period_start: Instant::now() };
-        Ok((turns, Reshards(sender)))
+        Ok((Turns { listed, windows, next: 0, place: 0, run: 0 }, Reshards(sender)))
     }
 
+    /// `written` is the cost that the stream has accepted in the last one or two seconds.
+    ///
     /// After a reshard, it first flushes `producer`. Otherwise a shard's new key could overtake its old one.
-    pub async fn set_keys(&mut self, record: &mut UserRecord, producer: &Producer) {
+    pub async fn set_keys(&mut self, record: &mut UserRecord, written: usize, producer: &Producer) {
         if self.listed.has_changed().unwrap_or(false) {
             producer.flush().await;
             self.windows = self.listed.borrow_and_update().clone();
         }
-        self.take_turn(record);
+        self.take_turn(record, written);
     }
 
-    fn take_turn(&mut self, record: &mut UserRecord) {
-        self.count(cost(&record.data));
+    fn take_turn(&mut self, record: &mut UserRecord, written: usize) {
+        if self.run >= (RUN_COST_MIN * self.windows.len()).max(written / RUNS) {
+            self.place = self.place.wrapping_add(STEP);
+            self.run = 0;
+        }
+        self.run += cost(&record.data);
+
         let at = self.next % self.windows.len();
         self.next = at + 1;
 
@@ -67,20 +70,6 @@ impl Turns {
         let hash_key = window.start() + ((window.end() - window.start()) >> 16) * u128::from(self.place);
         record.explicit_hash_key = Some(hash_key);
         record.partition_key = at.to_string();
-    }
-
-    fn count(&mut self, cost: usize) {
-        let run_max = (RUN_COST_MIN * self.windows.len()).max((self.sent[0] + self.sent[1]) / RUNS);
-        if self.run >= run_max {
-            self.place = self.place.wrapping_add(STEP);
-            self.run = 0;
-        }
-        if self.period_start.elapsed() >= PERIOD {
-            self.sent = [self.sent[1], 0];
-            self.period_start = Instant::now();
-        }
-        self.run += cost;
-        self.sent[1] += cost;
     }
 }
 
@@ -132,7 +121,7 @@ mod tests {
         let mut by_key = HashMap::<String, Vec<u128>>::new();
         for _ in 0..15_000 {
             let mut record = UserRecord::new("", "line");
-            turns.take_turn(&mut record);
+            turns.take_turn(&mut record, 3_000 * RUNS);
             by_key.entry(record.partition_key).or_default().extend(record.explicit_hash_key);
         }
 
@@ -141,7 +130,7 @@ mod tests {
             let ordered = Producer::ordered_range(hash_keys[0]);
             assert!(hash_keys.iter().all(|key| (start..=end).contains(key) && ordered.contains(key)));
             let runs = hash_keys.chunk_by(|one, other| one == other).count();
-            assert!(start == end || (15..=50).contains(&runs), "{runs} runs");
+            assert_eq!(runs, if start == end { 1 } else { 5 });
         }
     }
 }
