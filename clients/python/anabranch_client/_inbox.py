@@ -10,6 +10,8 @@ from ._clock import now
 from ._errors import Error
 from .v1 import consumer_groups_pb2 as pb
 
+# The inbox's thread then replaces one of gRPC's, so an event passes no more threads than without an inbox.
+CHANNEL_OPTION = ("SingleThreadedUnaryStream", 1)
 _BYTES_MAX = 2 << 20
 _EVENT_OVERHEAD_BYTES = 150
 

@@ -13,7 +13,7 @@ from ._batch_size import BatchSize
 from ._client import Client
 from ._clock import now, pause
 from ._errors import Error, log
-from ._inbox import Inbox
+from ._inbox import CHANNEL_OPTION, Inbox
 from ._keeper import Keeper
 from ._lease import Lease
 from ._link import Link
@@ -35,7 +35,7 @@ _LISTINGS_MAX = 6
 class Membership:
     def __init__(self, client: Client, request: pb.ConsumeRequest, unpacks: bool, max_call_time: float) -> None:
         self.keeper = Keeper(client, max_call_time, self._end_silent_call)
-        self._link = Link(client, "joining")
+        self._link = Link(client, "joining", CHANNEL_OPTION)
         self._request = request
         self._unpacks = unpacks
         self._inbox: Inbox | None = None
@@ -117,7 +117,7 @@ class Membership:
         leases = self.keeper.leases
         match event.WhichOneof("event"):
             case "records" if not (lease := leases[event.records.lease.epoch]).has_ended:
-                if records := list(self._records(lease, stored := event.records.records)):
+                if records := self._records(lease, stored := event.records.records):
                     backlog.add(lease, records, (stored[-1].sequence_number, None), read_at)
             case "heartbeat":
                 self.keeper.heartbeat(event.heartbeat)
@@ -156,21 +156,32 @@ class Membership:
             return []
         return [Gap(gap.shard_id, gap.end.ToDatetime(UTC), None) for gap in group.gaps]
 
-    def _records(self, lease: Lease, stored: Sequence[records_pb2.Record]) -> Iterator[Record]:
+    def _records(self, lease: Lease, stored: Sequence[records_pb2.Record]) -> list[Record]:
+        """This loop is most of a fast worker's time."""
         shard_id = lease.id.shard_id
         epoch = lease.id.epoch
-        resumed = lease.start.sequence_number if self._unpacks else None
+        unpacks = self._unpacks
+        resumed = lease.start.sequence_number if unpacks else None
+        records = []
+        arrival_seconds = None
         for record in stored:
             data = record.data
             number = record.sequence_number
             time = record.arrival
-            arrival = datetime.fromtimestamp(time.seconds + time.nanos / 1e9, UTC)
-            parts = unpack(data, self._hash_keys(lease)) if self._unpacks and data.startswith(MAGIC) else None
-            if parts is None and number != resumed:
-                yield Record(record.partition_key, data, shard_id, number, None, arrival, epoch)
-            for index, key, part in parts or ():
-                if number != resumed or index > lease.start.sub_sequence_number:
-                    yield Record(key, part, shard_id, number, index, arrival, epoch)
+            # The records of one put share their time.
+            if (seconds := time.seconds + time.nanos / 1e9) != arrival_seconds:
+                arrival_seconds = seconds
+                arrival = datetime.fromtimestamp(seconds, UTC)
+
+            parts = unpack(data, self._hash_keys(lease)) if unpacks and data.startswith(MAGIC) else None
+            if parts is not None:
+                for index, key, part in parts:
+                    if number != resumed or index > lease.start.sub_sequence_number:
+                        records.append(Record(key, part, shard_id, number, index, arrival, epoch))
+            elif number != resumed:
+                fields = (record.partition_key, data, shard_id, number, None, arrival, epoch)
+                records.append(tuple.__new__(Record, fields))
+        return records
 
     def _hash_keys(self, lease: Lease) -> range:
         lease.hash_keys = lease.hash_keys or self._list_hash_keys(lease.id.shard_id)

@@ -81,13 +81,12 @@ class Worker:
         size = BatchSize(self._request.max_records, self._request.max_records)
 
         def process(lease: Lease, records: list[Record], end: Position) -> None:
-            last = records[-1]
             for record in records:
-                position = end if record is last else (record.sequence_number, record.sub_sequence_number)
-                if self._call(lease, handler, record, record, record) is None:
+                if not keeper.enter(lease):
                     return
-                lease.check_overrun(keeper.lease_time)
-                lease.exit(position)
+                if self._call(handler, record, (record,)) > keeper.lease_time / 2:
+                    lease.check_overrun(keeper.lease_time)
+                lease.exit(end if record is records[-1] else (record.sequence_number, record.sub_sequence_number))
 
         self._run(process, size, 0)
 
@@ -99,9 +98,10 @@ class Worker:
         size = BatchSize(records_max if self._max_wait else FIRST_RECORDS, records_max)
 
         def process(lease: Lease, records: list[Record], end: Position) -> None:
-            count = len(records)
-            seconds = self._call(lease, handler, records, records[0], records[-1])
-            if seconds is not None:
+            if keeper.enter(lease):
+                # The handler may change its list.
+                count = len(records)
+                seconds = self._call(handler, records, (records[0], records[-1]))
                 size.learn(count, seconds, keeper.lease_time, lease.check_overrun(keeper.lease_time))
                 lease.exit(end)
 
@@ -121,11 +121,11 @@ class Worker:
             with contextlib.closing(self._membership.deliveries(size, max_wait)) as deliveries:
                 for delivery in deliveries:
                     if isinstance(delivery, Gap):
-                        self._timed(self._on_gap, delivery)
+                        self._call(self._on_gap, delivery, ())
                     elif isinstance(delivery.content, list):
                         process(delivery.lease, delivery.content, delivery.end)
                     elif self._keeper.enter(delivery.lease):
-                        self._timed(self._on_gap, delivery.content)
+                        self._call(self._on_gap, delivery.content, ())
                         delivery.lease.exit(delivery.end)
         except BaseException as exception:
             try:
@@ -135,30 +135,27 @@ class Worker:
             raise
         self._keeper.close()
 
-    def _call(
-        self, lease: Lease, handler: Callable[[Any], object], content: Any, first: Record, last: Record
-    ) -> float | None:
-        """Returns the seconds of the call, or `None` if the lease has ended or the worker stops."""
-        if not self._keeper.enter(lease):
-            return None
-        try:
-            return self._timed(handler, content)
-        except Exception as exception:
-            numbers = " to ".join(dict.fromkeys([first.sequence_number, last.sequence_number]))
-            skip = f"anabranch consumer skip {self._stream} {self._request.group.name} --force --through"
-            exception.add_note(f"The handler failed in {first.shard_id}, at {numbers}.")
-            exception.add_note(f"To skip all records of this call, run `{skip} {last.sequence_number}`.")
-            raise
-
-    def _timed(self, handler: Callable[[Any], object], content: Any) -> float:
+    def _call(self, handler: Callable[[Any], object], content: Any, bounds: tuple[Record, ...]) -> float:
+        """Returns the seconds of the call. `bounds` has the first and the last record, if there are records."""
         keeper = self._keeper
         keeper.call_started_at = started_at = now()
         try:
             result = handler(content)
+        except Exception as exception:
+            if bounds:
+                self._add_notes(exception, bounds[0], bounds[-1])
+            raise
         finally:
             keeper.call_started_at = math.inf
         if result is not None and hasattr(result, "__await__"):
             raise TypeError("a handler must finish its work before it returns: call an async one in an asyncio.Runner")
+
         seconds = now() - started_at
         keeper.busy_seconds += seconds
         return seconds
+
+    def _add_notes(self, exception: Exception, first: Record, last: Record) -> None:
+        numbers = " to ".join(dict.fromkeys([first.sequence_number, last.sequence_number]))
+        skip = f"anabranch consumer skip {self._stream} {self._request.group.name} --force --through"
+        exception.add_note(f"The handler failed in {first.shard_id}, at {numbers}.")
+        exception.add_note(f"To skip all records of this call, run `{skip} {last.sequence_number}`.")
