@@ -715,3 +715,39 @@ tests:
               summary: Reader ledger (kcl) of stream refunds has 5m 0s left until it loses records.
               runbook: docs/operations/runbook.md#anabranchreaderlosingrecords
       - {alertname: AnabranchReaderLosingRecords, eval_time: 170m}
+
+  - name: a node that keeps restarting is reported, and a rolling restart with its rollback is not
+    interval: 1m
+    input_series:
+      - series: process_start_time_seconds{job="anabranch", instance="a"}
+        values: 1x4 2+1x9
+      - series: process_start_time_seconds{job="anabranch", instance="b"}
+        values: 1x2 2 3x9
+    alert_rule_test:
+      - {alertname: AnabranchNodeRestarting, eval_time: 6m}
+      - alertname: AnabranchNodeRestarting
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {job: anabranch, instance: a, severity: warning}
+            exp_annotations:
+              summary: a has restarted 3 times in 15 minutes.
+              runbook: docs/operations/runbook.md#anabranchnoderestarting
+
+  - name: a small producer with a wrong key is reported over either API, however busy the others are
+    interval: 1m
+    input_series:
+      - series: anabranch_aws_requests_total{job="anabranch", instance="a", operation="PutRecord", code="InvalidSignatureException"}
+        values: 0x4 30+30x20
+      - series: anabranch_grpc_calls_total{job="anabranch", instance="a", method="Produce", code="UNAUTHENTICATED"}
+        values: 0x4 30+30x20
+      - series: anabranch_aws_requests_total{job="anabranch", instance="a", operation="PutRecord", code="ok"}
+        values: 0+600000x25
+    alert_rule_test:
+      - {alertname: AnabranchAuthenticationFailing, eval_time: 14m}
+      - alertname: AnabranchAuthenticationFailing
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: anabranch, severity: warning}
+            exp_annotations:
+              summary: 1 requests a second to anabranch have a wrong or expired key.
+              runbook: docs/operations/runbook.md#anabranchauthenticationfailing

@@ -43,14 +43,4 @@ monitoring:
   dashboards: true
 
 # If the ConfigMap exists, the tier and the backups also trust its certificate authorities.
-podTemplate:
-  spec:
-    containers:
-      - name: anabranch
-        env:
-          - {name: SSL_CERT_DIR, value: "/etc/ssl/certs:/etc/anabranch/store-ca"}
-        volumeMounts:
-          - {name: store-ca, mountPath: /etc/anabranch/store-ca, readOnly: true}
-    volumes:
-      - name: store-ca
-        configMap: {name: anabranch-store-ca, optional: true}
+storeAuthorityConfigMap: anabranch-store-ca

@@ -61,6 +61,8 @@ existingSecret: ""
 usersSecret: ""
 # A Secret with the access-key and secret-key of the object store in config.tier.
 tierSecret: ""
+# A ConfigMap with PEM files of certificate authorities that the tier, channels and backups also trust. It may be absent.
+storeAuthorityConfigMap: ""
 
 # By default, the chart generates a certificate authority and a certificate.
 tls:
@@ -83,6 +85,9 @@ service:
   plaintext: true
   loadBalancerSourceRanges: []
   externalTrafficPolicy: ""
+  loadBalancerClass: ""
+  # The appProtocol of the ports api and tls, for a mesh or a gateway, such as {api: tcp, tls: tcp}.
+  appProtocols: {}
   annotations: {}
 
 networkPolicy:
@@ -135,6 +140,8 @@ nodeSelector: {}
 tolerations: []
 podAnnotations: {}
 clusterDomain: cluster.local
+# true if the pods' first address is an IPv6 address.
+ipv6: false
 
 # An installed release cannot change these two.
 nameOverride: ""

@@ -65,6 +65,14 @@ groups:
           summary: "Nodes down in {{ $labels.job }}: {{ $value }}."
           runbook: docs/operations/runbook.md#anabranchnodedown
 
+      # Each return of such a node ends AnabranchNodeDown before it fires.
+      - alert: AnabranchNodeRestarting
+        expr: changes(process_start_time_seconds{job="anabranch"}[15m]) > 2
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has restarted {{ $value }} times in 15 minutes."
+          runbook: docs/operations/runbook.md#anabranchnoderestarting
+
       - alert: AnabranchGroupUnderReplicated
         expr: max by (job, namespace) (anabranch_cluster_groups_under_replicated{job="anabranch"}) > 0
         for: 15m
@@ -118,6 +126,19 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the puts to stream {{ $labels.stream }} are denied or invalid."
           runbook: docs/operations/runbook.md#anabranchstreamputsrejected
+
+      # A rate, because a share of all requests would hide a small producer. These requests have no known stream.
+      - alert: AnabranchAuthenticationFailing
+        expr: |
+          sum by (job, namespace) (
+            rate(anabranch_aws_requests_total{job="anabranch", code=~"InvalidSignature.*|UnrecognizedClient.*|ExpiredToken.*"}[5m])
+            or rate(anabranch_grpc_calls_total{job="anabranch", code="UNAUTHENTICATED"}[5m])
+          ) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanize }} requests a second to {{ $labels.job }} have a wrong or expired key."
+          runbook: docs/operations/runbook.md#anabranchauthenticationfailing
 
       - alert: AnabranchStreamThrottled
         expr: |

@@ -12,14 +12,15 @@
   {{- $nodes = append $nodes (printf "%s-%d.%s:4569" (include "anabranch.storageName" $) . $domain) -}}
 {{- end -}}
 
+{{- $anywhere := ternary "[::]" "0.0.0.0" (.Values.ipv6 | default false) -}}
 {{- $tls := dict "certificate" "/etc/anabranch/tls/tls.crt" "key" "/etc/anabranch/tls/tls.key" -}}
-{{- $cluster := dict "nodes" $nodes "peer_listen" "0.0.0.0:4569" "secret_file" "/etc/anabranch/secrets/cluster-secret" -}}
+{{- $cluster := dict "nodes" $nodes "peer_listen" (print $anywhere ":4569") "secret_file" "/etc/anabranch/secrets/cluster-secret" -}}
 {{- /* A scale-in keeps the volumes, and a later scale-out starts new nodes on them. */ -}}
 {{- $_ := set $cluster "rejoin_when_removed" true -}}
 {{- if ne .Values.tls.peerMode "disabled" -}}
   {{- $_ := set $cluster "tls" (merge (dict "authority" "/etc/anabranch/tls/ca.crt" "mode" .Values.tls.peerMode) $tls) -}}
 {{- end -}}
-{{- $config := dict "data_dir" "/var/lib/anabranch/data" "listen" "0.0.0.0:4567" "tls_listen" "0.0.0.0:4568" -}}
+{{- $config := dict "data_dir" "/var/lib/anabranch/data" "listen" (print $anywhere ":4567") "tls_listen" (print $anywhere ":4568") -}}
 {{- if .Values.tls.clientSecret -}}
   {{- $tls = dict "certificate" "/etc/anabranch/client-tls/tls.crt" "key" "/etc/anabranch/client-tls/tls.key" -}}
 {{- end -}}

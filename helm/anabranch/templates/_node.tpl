@@ -87,7 +87,7 @@ spec:
         - name: POD_IP
           valueFrom: {fieldRef: {fieldPath: status.podIP}}
         - name: ANABRANCH_SERVER_CLUSTER_ADVERTISE_PEER
-          value: $(POD_IP):4569
+          value: {{ ternary "'[$(POD_IP)]:4569'" "$(POD_IP):4569" ($root.Values.ipv6 | default false) }}
         {{- else }}
         - name: POD_NAME
           valueFrom: {fieldRef: {fieldPath: metadata.name}}

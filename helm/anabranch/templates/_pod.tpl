@@ -124,20 +124,38 @@ spec:
   {{- end }}
 {{- end -}}
 
-{{/* Takes the root and the text of a pod template, and merges the value `podTemplate` into it. */}}
+{{/* Takes the root and the text of a pod template, and merges `storeAuthorityConfigMap` and `podTemplate` into it. */}}
 {{- define "anabranch.withPodTemplate" -}}
-{{- with (first .).Values.podTemplate -}}
-  {{- range (.spec).containers -}}
+{{- $values := (first .).Values -}}
+{{- if or $values.podTemplate $values.storeAuthorityConfigMap -}}
+  {{- range (($values.podTemplate).spec).containers -}}
     {{- if ne .name "anabranch" -}}
       {{- fail (printf "podTemplate cannot add the container %q, because Jobs would never end: add it to initContainers, with restartPolicy: Always" .name) -}}
     {{- end -}}
   {{- end -}}
-  {{- $pod := last $ | fromYaml -}}
-  {{- include "anabranch.merge" (list $pod .) -}}
+  {{- $pod := last . | fromYaml -}}
+  {{- with $values.storeAuthorityConfigMap -}}
+    {{- include "anabranch.merge" (list $pod (include "anabranch.storeAuthorityPatch" . | fromYaml)) -}}
+  {{- end -}}
+  {{- include "anabranch.merge" (list $pod $values.podTemplate) -}}
   {{- toYaml $pod -}}
 {{- else -}}
   {{- last . -}}
 {{- end -}}
+{{- end -}}
+
+{{/* Takes the name of the ConfigMap. */}}
+{{- define "anabranch.storeAuthorityPatch" -}}
+spec:
+  containers:
+    - name: anabranch
+      env:
+        - {name: SSL_CERT_DIR, value: "/etc/ssl/certs:/etc/anabranch/store-ca"}
+      volumeMounts:
+        - {name: store-ca, mountPath: /etc/anabranch/store-ca, readOnly: true}
+  volumes:
+    - name: store-ca
+      configMap: {name: {{ quote . }}, optional: true}
 {{- end -}}
 
 {{/*

@@ -12,7 +12,7 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.service.type }}
-  {{- range $key, $value := pick .Values.service "loadBalancerSourceRanges" "externalTrafficPolicy" }}
+  {{- range $key, $value := pick .Values.service "loadBalancerSourceRanges" "externalTrafficPolicy" "loadBalancerClass" }}
   {{- if $value }}
   {{- dict $key $value | toYaml | nindent 2 }}
   {{- end }}
@@ -20,9 +20,9 @@ spec:
   selector: {{- $selector | nindent 4 }}
   ports:
     {{- if $hasPlaintext }}
-    - {name: api, port: 4567, targetPort: api}
+    - {name: api, port: 4567, targetPort: api{{ with (.Values.service.appProtocols).api }}, appProtocol: {{ quote . }}{{ end }}}
     {{- end }}
-    - {name: tls, port: 4568, targetPort: tls}
+    - {name: tls, port: 4568, targetPort: tls{{ with (.Values.service.appProtocols).tls }}, appProtocol: {{ quote . }}{{ end }}}
 {{- if not $hasPlaintext }}
 {{- /* The chart's commands need a gateway, and cannot verify every certificate that tls.existingSecret may hold. */}}
 ---
@@ -53,4 +53,5 @@ spec:
   selector: {{- include "anabranch.selector" . | nindent 4 }}
   ports:
     - {name: api, port: 4567, targetPort: api}
+    - {name: tls, port: 4568, targetPort: tls}
     - {name: peer, port: 4569, targetPort: peer}

@@ -89,7 +89,47 @@ def a_variable_of_the_site_does_not_remove_the_key_of_the_tier():
     secret = variables["ANABRANCH_SERVER_TIER_SECRET_KEY"]["valueFrom"]["secretKeyRef"]
     assert "OWN" in variables and secret == {"name": "anabranch-tier-store", "key": "secret-key"}
     with_key = {name for name, pod in pods.items() if "anabranch-tier-store" in str(pod)}
-    assert with_key == {"StatefulSet/anabranch", "Job/anabranch-config-check"}
+    assert with_key == {"StatefulSet/anabranch"}
+
+
+def _tier_key_of_the_check(live):
+    container = _job(_render(_values(), live=live), "config-check")["spec"]["template"]["spec"]["containers"][0]
+    [variable] = [one for one in container["env"] if one["name"] == "ANABRANCH_SERVER_TIER_SECRET_KEY"]
+    return variable
+
+
+def the_check_uses_a_placeholder_only_while_the_secret_of_the_tier_is_missing():
+    assert _tier_key_of_the_check([]).keys() == {"name", "value"}
+    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "anabranch-tier-store"}}
+    assert _tier_key_of_the_check([secret])["valueFrom"]["secretKeyRef"]["name"] == "anabranch-tier-store"
+
+
+def a_pod_template_of_the_site_keeps_the_authority_of_the_store():
+    container = {"name": "anabranch", "env": [{"name": "TZ", "value": "UTC"}]}
+    pods = _pods(_render(_values(podTemplate={"spec": {"containers": [container], "volumes": []}})))
+    for name in ("StatefulSet/anabranch", "Deployment/anabranch-backup"):
+        pod = pods[name]["spec"]
+        assert {"TZ", "SSL_CERT_DIR"} <= {one["name"] for one in pod["containers"][0]["env"]}
+        assert "/etc/anabranch/store-ca" in [mount["mountPath"] for mount in pod["containers"][0]["volumeMounts"]]
+        assert {"name": "store-ca", "configMap": {"name": "anabranch-store-ca", "optional": True}} in pod["volumes"]
+
+
+def with_ipv6_nodes_listen_on_it_and_gateways_advertise_their_address_in_brackets():
+    objects = _render(_values(ipv6=True, topology="separate"))
+    config = tomllib.loads(_config(objects))
+    assert [config["listen"], config["tls_listen"], config["cluster"]["peer_listen"]] == [
+        f"[::]:{port}" for port in (4567, 4568, 4569)
+    ]
+    advertised = {"name": "ANABRANCH_SERVER_CLUSTER_ADVERTISE_PEER", "value": "[$(POD_IP)]:4569"}
+    assert advertised in _pods(objects)["Deployment/anabranch-gateway"]["spec"]["containers"][0]["env"]
+
+
+def the_service_takes_a_class_and_protocols_and_the_pods_have_names_for_the_tls_port():
+    service = {"type": "LoadBalancer", "loadBalancerClass": "example.com/own", "appProtocols": {"tls": "tcp"}}
+    objects = _render(_values(service=service))
+    spec = objects["Service/anabranch"]["spec"]
+    assert (spec["loadBalancerClass"], spec["ports"][0]["appProtocol"]) == ("example.com/own", "tcp")
+    assert [port["port"] for port in objects["Service/anabranch-nodes"]["spec"]["ports"]] == [4567, 4568, 4569]
 
 
 def a_public_certificate_needs_no_ca_file():
