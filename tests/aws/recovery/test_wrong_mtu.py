@@ -28,9 +28,13 @@ def network():
 
 
 @pytest.fixture
-def nodes(network, make_cluster):
-    """By place. Each of them leads shards of the stream."""
-    cluster = make_cluster()
+def cluster(make_cluster):
+    return make_cluster()
+
+
+@pytest.fixture
+def nodes(network, cluster):
+    """By place."""
     addresses = {
         place: (
             f"{network.address(networks.CLIENTS, place)}:4567",
@@ -43,12 +47,17 @@ def nodes(network, make_cluster):
     servers.start(cluster, list(members.values()))
     cluster.wait_settled()
     Stream(members[1].api).create(SHARDS)
-    groups = set(cluster.shard_groups("orders").values())
-    wait_until(lambda: {cluster.leaders().get(group) for group in groups} == set(cluster.nodes), "spread leaders")
 
     yield members
     network.pass_large()
     wait_until(lambda: operator(members[1]).run("health").returncode == 0, "a healthy cluster")
+
+
+def _leader_first(cluster, nodes):
+    """The places, starting with one that leads shards of the stream, so that its fault has an effect."""
+    groups = wait_until(lambda: cluster.shard_groups("orders"), "the groups of the stream")
+    leader = cluster.leader(min(groups.values()))
+    return sorted(nodes, key=lambda place: nodes[place] is not leader)
 
 
 def _stores(member, record_bytes):
@@ -73,22 +82,25 @@ def _wait_for_fault(member, text):
     wait_until(is_reported, f"`{text}` in health")
 
 
-def a_node_with_a_wrong_mtu_withdraws_leads_nothing_and_returns_after_the_repair(network, nodes):
-    for other in (1, 2):
-        network.drop_large(3, other)
-    wait_until(lambda: _stores(nodes[1], 5_000) and _stores(nodes[2], 5_000), "puts through the healthy nodes")
-    _wait_for_fault(nodes[1], f"node {nodes[3].id} has withdrawn")
-    assert [_is_ready(member) for member in nodes.values()] == [True, True, False]
-    assert all(_stores(nodes[place], 5_000) for _ in range(50) for place in (1, 2))
+def a_node_with_a_wrong_mtu_withdraws_leads_nothing_and_returns_after_the_repair(network, cluster, nodes):
+    place, *other_places = _leader_first(cluster, nodes)
+    faulty, others = nodes[place], [nodes[other] for other in other_places]
+    for other in other_places:
+        network.drop_large(place, other)
+    wait_until(lambda: all(_stores(member, 5_000) for member in others), "puts through the healthy nodes")
+    _wait_for_fault(others[0], f"node {faulty.id} has withdrawn")
+    assert [_is_ready(member) for member in [faulty, *others]] == [False, True, True]
+    assert all(_stores(member, 5_000) for _ in range(50) for member in others)
 
     network.pass_large()
-    wait_until(lambda: _is_ready(nodes[3]) and _stores(nodes[3], 5_000), "the return of the node")
+    wait_until(lambda: _is_ready(faulty) and _stores(faulty, 5_000), "the return of the node")
 
 
-def one_such_path_is_relayed(network, nodes):
-    network.drop_large(1, 3)
+def one_such_path_is_relayed(network, cluster, nodes):
+    one, other, third = _leader_first(cluster, nodes)
+    network.drop_large(one, other)
     wait_until(lambda: all(_stores(member, 5_000) for member in nodes.values()), "puts through every node")
-    _wait_for_fault(nodes[2], f"so node {nodes[2].id} relays it")
+    _wait_for_fault(nodes[third], f"so node {nodes[third].id} relays it")
     assert all(map(_is_ready, nodes.values()))
 
 
