@@ -29,7 +29,7 @@ const FOUND_WHERE_NODES_MOVE: Bug = Bug::AddsByOldView;
 /// For each bug, a seed that is known to find it. It is tried first.
 const LIKELY_SEEDS: [u64; Bug::ALL.len()] = [
     4, 1, 1, 1, 1, 9, 1, 12, 1, 2, 2, 37, 4, 1, 2, 3, 4, 3, 8, 2, 4, 16, 2, 18, 9, 32, 6, 34, 41, 64, 48, 36, 49, 46,
-    44, 47, 1,
+    44, 47, 8,
 ];
 /// How the message of a panic in the broker starts. The simulator's own checks are under `tests/`.
 const BROKER_PANIC: &str = "panicked at crates/";
