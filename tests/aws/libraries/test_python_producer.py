@@ -152,6 +152,8 @@ def a_producer_stops_instead_of_writing_to_a_new_stream_of_its_name(node, client
     assert (late.code, late.may_be_stored) == ("ResourceNotFoundException", False)
     with pytest.raises(library.Error, match="ResourceNotFoundException"):
         producer.put("key", b"later")
+    with pytest.raises(library.Error, match="ValidationException"):
+        producer.close()
     assert _data(client, stream, shard) == []
 
 
