@@ -2,6 +2,7 @@
 
 A connection can take longer than that deadline, as when a name resolves slowly, and looks like a frozen node meanwhile.
 So the link continues on the next endpoint in time, but keeps its earlier attempts. The first to get a response wins.
+If that was slow, the link also connects to the next endpoint in advance, so that it can still leave a node in time.
 """
 
 import contextlib
@@ -16,6 +17,7 @@ from ._errors import Error
 from ._link import TEMPORARY, Link
 
 _CONNECT_SECONDS_MAX = 30
+_SLOW_CONNECT_SECONDS = 1
 
 
 class ControlLink(Link):
@@ -25,7 +27,8 @@ class ControlLink(Link):
         self._connecting = threading.Lock()
         # The endpoint and channel of each health check.
         self._probes: dict[grpc.Future, tuple[str, grpc.Channel]] = {}
-        self._ended_probes: queue.SimpleQueue[grpc.Future] = queue.SimpleQueue()
+        # With the seconds that each took.
+        self._ended_probes: queue.SimpleQueue[tuple[grpc.Future, float]] = queue.SimpleQueue()
         # The probe of the selected endpoint.
         self._current: grpc.Future | None = None
 
@@ -36,7 +39,7 @@ class ControlLink(Link):
                 if not self._channel:
                     self._endpoints = other._endpoints.copy()
                     self._discard([probe for probe in self._probes if probe.done()])
-                    self._start_probe()
+                    self._current = self._start_probe(self._endpoints[0])
             finally:
                 self._connecting.release()
 
@@ -62,21 +65,21 @@ class ControlLink(Link):
         finally:
             self._connecting.release()
 
-    def _start_probe(self) -> None:
-        endpoint = self._endpoints[0]
+    def _start_probe(self, endpoint: str) -> grpc.Future:
+        started_at = now()
         channel = self._client._open(endpoint)
         probe = channel.unary_unary("/grpc.health.v1.Health/Check").future(b"", timeout=_CONNECT_SECONDS_MAX)
         self._probes[probe] = (endpoint, channel)
-        self._current = probe
         ended = self._ended_probes
-        probe.add_done_callback(lambda _: ended.put(probe))
+        probe.add_done_callback(lambda _: ended.put((probe, now() - started_at)))
+        return probe
 
     def _wait_for_probe(self, deadline: float) -> grpc.Channel:
         """Also returns the failed channel of the selected endpoint, on which the call then reports the cause."""
         if not self._current:
-            self._start_probe()
+            self._current = self._start_probe(self._endpoints[0])
         while True:
-            probe = self._ended_probes.get(timeout=max(deadline - now(), 0))
+            probe, seconds = self._ended_probes.get(timeout=max(deadline - now(), 0))
             if probe not in self._probes:
                 continue
             has_response = probe.code().name not in TEMPORARY
@@ -86,9 +89,11 @@ class ControlLink(Link):
 
         endpoint, channel = self._probes.pop(probe)
         self._current = None
+        self._endpoints.rotate(-self._endpoints.index(endpoint))
         if has_response:
             self._discard(list(self._probes))
-        self._endpoints.rotate(-self._endpoints.index(endpoint))
+            if seconds > _SLOW_CONNECT_SECONDS and len(self._endpoints) > 1:
+                self._start_probe(self._endpoints[1])
         self._channel = channel
         return channel
 
