@@ -61,10 +61,16 @@ class Worker:
         self._request = pb.ConsumeRequest(
             group={"stream": stream_ref(stream), "name": group},
             worker_name=name,
-            start={"timestamp": start} if isinstance(start, datetime) else {start: True},
-            lease_time=None if lease_time is None else timedelta(seconds=lease_time),
             max_records=max_records,
         )
+        # Protobuf 4 accepts no datetime or timedelta in a constructor.
+        if isinstance(start, datetime):
+            self._request.start.timestamp.FromDatetime(start)
+        else:
+            setattr(self._request.start, start, True)
+        if lease_time is not None:
+            self._request.lease_time.FromTimedelta(timedelta(seconds=lease_time))
+
         self._membership = Membership(client or Client(), self._request, unpack_aggregates, max_call_time)
         self._keeper = self._membership.keeper
         self._on_gap = on_gap
