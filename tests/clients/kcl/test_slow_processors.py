@@ -133,8 +133,8 @@ def an_application_catches_up_on_128_shards_within_the_memory_of_the_charts_pod(
 
         application = stack.enter_context(Application("backlog", members[0].api, tmp_path))
         _start_worker(application, "only", record_ms=100, options=["-Xmx2g"])
-        application.wait_for(lambda: len(set(_handled(application))) >= shards * rounds, "the whole backlog")
+        backlog = set(itertools.product(starts, range(rounds)))
+        application.wait_for(lambda: {record[:2] for record in _handled(application)} == backlog, "the whole backlog")
 
-        assert len({(key, number) for key, number, *_ in _handled(application)}) == shards * rounds
         assert _problems(application) == []
         assert members[0].metric("anabranch_memory_claimed_back_total") == 0
