@@ -17,10 +17,10 @@ from node import binary
 from python_library import FOLDER
 
 PAGE = (programs.ROOT / "docs/guides/handlers.md").read_text()
-FIRST_PAYMENT = b'{"account": "ann", "cents": 250}'
+FIRST_DEPOSIT = b'{"account": "ann", "cents": 250}'
 
 
-def _payments(count):
+def _deposits(count):
     return [b'{"account": "ann", "cents": %d}' % cents for cents in range(count)]
 
 
@@ -34,11 +34,11 @@ class _Guide(ExitStack):
         [script] = re.findall("```sh\n(.*?)```", PAGE, re.DOTALL)
         environment = self.commands.environment | {"PATH": str(Path(binary()).parent)}
         programs.run("/bin/sh", "-ec", script, env=environment)
-        for stream in ("payments", "payments-dead"):
+        for stream in ("deposits", "deposits-dead"):
             self.callback(self.commands.output, "stream", "delete", stream)
 
     def put(self, lines, *options):
-        self.commands.output("put", "payments", "--key=ann", *options, stdin=b"\n".join(lines))
+        self.commands.output("put", "deposits", "--key=ann", *options, stdin=b"\n".join(lines))
 
     def start(self, heading, **variables):
         code = re.search("```python\n(.*?)```", PAGE.split(f"\n## {heading}\n")[1], re.DOTALL)[1]
@@ -61,13 +61,13 @@ def guide(node, tmp_path):
 
 
 def the_loader_writes_a_full_batch_as_one_file(guide, tmp_path):
-    lines = _payments(10_500)
+    lines = _deposits(10_500)
     guide.put(lines, "--aggregate")
     loader = guide.start("Load one large batch a minute")
     wait_until(lambda: list(tmp_path.glob("*.jsonl")), "the file")
     _stop(loader)
     [file] = tmp_path.glob("*.jsonl")
-    assert file.read_bytes().splitlines() == [FIRST_PAYMENT, *lines[:9_999]]
+    assert file.read_bytes().splitlines() == [FIRST_DEPOSIT, *lines[:9_999]]
 
 
 def the_database_books_each_record_once_although_all_arrive_again(guide, tmp_path):
@@ -82,9 +82,9 @@ def the_database_books_each_record_once_although_all_arrive_again(guide, tmp_pat
         _stop(worker)
         assert balance() == cents
 
-    guide.put(_payments(100), "--aggregate")
+    guide.put(_deposits(100), "--aggregate")
     book_until(250 + sum(range(100)))
-    guide.commands.output("consumer", "reset", "payments", "accounts", "--from=start")
+    guide.commands.output("consumer", "reset", "deposits", "accounts", "--from=start")
     guide.put([json.dumps({"account": "ann", "cents": 7}).encode()])
     book_until(250 + sum(range(100)) + 7)
 
@@ -96,7 +96,7 @@ def the_async_handler_keeps_its_connection_across_calls(guide):
         connection, _ = ledger.accept()
     connection.settimeout(PATIENCE_SECONDS)
     with connection, connection.makefile("rb") as lines:
-        assert lines.readline() == FIRST_PAYMENT + b"\n"
+        assert lines.readline() == FIRST_DEPOSIT + b"\n"
         connection.sendall(b"ok\n")
         guide.put([b"second"])
         assert lines.readline() == b"second\n"
@@ -110,4 +110,4 @@ def bad_records_become_dead_letters_and_the_shard_continues(guide):
     worker = guide.start("Set bad records aside")
     assert [worker.stdout.readline() for _ in range(2)] == [b"250\n", b"3\n"]
     _stop(worker)
-    assert guide.commands.output("tail", "payments-dead", "--from=start", "--exit-at-end").splitlines() == bad
+    assert guide.commands.output("tail", "deposits-dead", "--from=start", "--exit-at-end").splitlines() == bad
