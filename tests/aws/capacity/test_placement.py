@@ -1,10 +1,7 @@
 """A stream whose limits fit easily in one replication group stays in one. A larger one has one per node."""
 
-from collections import Counter
-
-import pytest
 from cluster import wait_until
-from data_commands import Commands, numbered
+from data_commands import Commands
 
 
 def _group_count(anabranch, stream):

@@ -199,10 +199,7 @@ impl Plan {
             faults,
             crashes: None,
         };
-        plan.shards = plan.shards.max(plan.shards_min());
-        if reports_limits && plan.reshards && seed % 5 == 3 {
-            plan.shards = MEDIUM_SHARDS_MAX - 1;
-        }
+        plan.shards = plan.starting_shards();
         plan.faults = Fault::with_more_slow_disks(&mut plan.random_for("slow disks"), nodes, plan.faults);
         plan.faults = Fault::with_corrupt_store(&mut plan.random_for("corrupt store"), nodes, safety, plan.faults);
         if plan.has_tier() {
@@ -215,6 +212,12 @@ impl Plan {
             14 | 15 => plan.with_splits().with_slow_links(),
             _ => plan.with_splits(),
         }
+    }
+
+    /// A few seeds start just below the size at which a stream with limits needs several groups.
+    fn starting_shards(&self) -> u32 {
+        let is_medium = self.reports_limits && self.reshards && self.seed % 5 == 3;
+        if is_medium { MEDIUM_SHARDS_MAX - 1 } else { self.shards.max(self.shards_min()) }
     }
 
     /// Adds group splits to most seeds, and shards for them to move.
