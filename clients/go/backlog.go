@@ -22,6 +22,7 @@ type work struct {
 
 type shardBacklog struct {
 	queue         []work
+	queuedAt      time.Time // The time of its first work or of its last delivery.
 	size, records int
 	breaks        int // The gaps and the shard's end. No batch continues across one, so the records before it do not wait.
 }
@@ -57,7 +58,7 @@ func (b *backlog) isFull() bool {
 func (b *backlog) add(l *lease, added work) {
 	shard := b.shards[l]
 	if shard == nil {
-		shard = &shardBacklog{}
+		shard = &shardBacklog{queuedAt: added.readAt}
 		b.shards[l] = shard
 	}
 	shard.queue = append(shard.queue, added)
@@ -78,7 +79,7 @@ func (b *backlog) drop(l *lease) {
 	}
 }
 
-// take serves the oldest records that need not wait. If memory is short, the largest batch stops waiting. It returns
+// take serves in turn the shards that need not wait. If memory is short, the largest batch stops waiting. It returns
 // no lease if all must wait.
 func (b *backlog) take(recordsMax int, now time.Time) (*lease, work) {
 	if b.dueAt.IsZero() || now.Before(b.dueAt) {
@@ -90,6 +91,7 @@ func (b *backlog) take(recordsMax int, now time.Time) (*lease, work) {
 	}
 
 	shard := b.shards[l]
+	shard.queuedAt = now
 	taken := shard.queue[0]
 	if len(taken.records) == 0 {
 		shard.pop()
@@ -116,9 +118,9 @@ func (b *backlog) choose(now time.Time) *lease {
 	for l, shard := range b.shards {
 		if dueAt := b.shardDueAt(shard); now.Before(dueAt) {
 			b.noteDue(dueAt)
-		} else if readAt := shard.queue[0].readAt; oldest == nil || readAt.Before(oldestAt) {
+		} else if oldest == nil || shard.queuedAt.Before(oldestAt) {
 			oldest = l
-			oldestAt = readAt
+			oldestAt = shard.queuedAt
 		}
 		if shard.size > largestSize {
 			largest = l

@@ -77,8 +77,15 @@ func TestTheLargestBatchStopsWaitingWhenMemoryIsShort(t *testing.T) {
 
 func TestBatchesShrinkToFitTheLeaseTimeUnlessThatSavesNoTime(t *testing.T) {
 	const leaseTime = 10 * time.Second
-	sizes := func(callSeconds, recordSeconds int, isRenewed bool) (sizes []int) {
+	// firstCall has the records and the seconds of an earlier call.
+	sizes := func(callSeconds, recordSeconds int, isRenewed bool, firstCall ...int) (sizes []int) {
 		size := batchSize{records: 25, recordsMax: 500}
+		if isRenewed {
+			size.maxCallTime = 300 * time.Second
+		}
+		if firstCall != nil {
+			size.learn(firstCall[0], time.Duration(firstCall[1])*time.Second, leaseTime, false)
+		}
 		for range 8 {
 			sizes = append(sizes, size.records)
 			took := time.Duration(callSeconds+size.records*recordSeconds) * time.Second
@@ -86,8 +93,24 @@ func TestBatchesShrinkToFitTheLeaseTimeUnlessThatSavesNoTime(t *testing.T) {
 		}
 		return sizes
 	}
-	equal(t, sizes(0, 1, true)[:3], []int{25, 3, 3})
+	equal(t, sizes(0, 1, true)[:3], []int{25, 3, 5})
 	equal(t, sizes(0, 12, true), []int{25, 1, 1, 1, 1, 1, 1, 1})
 	equal(t, sizes(12, 0, true), []int{25, 6, 25, 50, 100, 200, 400, 500})
 	equal(t, sizes(12, 0, false), []int{25, 6, 1, 1, 1, 1, 1, 1})
+	equal(t, sizes(6, 0, true), []int{25, 12, 25, 50, 100, 200, 400, 500})
+	equal(t, sizes(6, 0, false), []int{25, 25, 25, 25, 25, 25, 25, 25})
+	equal(t, sizes(2, 0, true, 25, 30), []int{2, 4, 8, 16, 32, 64, 128, 256})
+	equal(t, sizes(12, 0, true, 1, 12), []int{2, 1, 2, 4, 8, 16, 32, 64})
+	equal(t, sizes(0, 12, true, 1, 12), []int{2, 1, 1, 1, 1, 1, 1, 1})
+}
+
+func TestAQuietShardWaitsForOneBatchOfABusyOne(t *testing.T) {
+	waiting := newBacklog(10, 0)
+	busy, quiet := &lease{}, &lease{}
+	waiting.add(busy, numbered(0, 100, 0, time.Unix(0, 0)))
+	waiting.add(quiet, numbered(0, 1, 0, time.Unix(1, 0)))
+	for turn, expected := range []*lease{busy, quiet, busy} {
+		l, _ := waiting.take(10, time.Unix(int64(2+turn), 0))
+		equal(t, l == expected, true)
+	}
 }

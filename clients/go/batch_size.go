@@ -8,6 +8,8 @@ const firstBatchRecords = 25
 // batchSize is how many records a call may get. It should end within the lease time, because a handover waits no longer.
 type batchSize struct {
 	records, recordsMax int
+	maxCallTime         time.Duration
+	hasTriedSeveral     bool // Whether the current run of long calls had one with several records.
 	// The last call, if it was too long.
 	overrunRecords int
 	overrunTime    time.Duration
@@ -25,15 +27,34 @@ func (b *batchSize) learn(size int, took, leaseTime time.Duration, hasLapsed boo
 	b.fixedTime = min(b.fixedTime, took)
 	b.overrunRecords = 0
 
-	switch varying := took - b.fixedTime; {
-	case hasLapsed || varying > leaseTime:
+	varying := took - b.fixedTime
+	spare := leaseTime
+	if b.fixedTime <= leaseTime {
+		spare = max(leaseTime-b.fixedTime, leaseTime/4)
+	}
+	isFull := size == b.records
+	// Only a worker that renews during a call can try other sizes without a risk to its lease.
+	mayTry := b.maxCallTime > leaseTime
+	isLong := varying > spare || isFull && mayTry && varying > spare/2
+	b.hasTriedSeveral = (hasLapsed || isLong) && (b.hasTriedSeveral || size > 1)
+	switch {
+	case hasLapsed || isLong:
 		b.overrunRecords = size
 		b.overrunTime = took
-		b.records = max(int(time.Duration(size)*leaseTime/3/max(varying, leaseTime/3)), 1)
-	case size == b.records && varying < leaseTime/6:
-		b.records *= 2
-	case size == b.records && varying < leaseTime/2:
-		b.records += size / 8
+		b.records = int(time.Duration(size) * spare / 3 / max(varying, spare/3))
+		if isLong {
+			b.records = min(b.records, size/2)
+		}
+		b.records = max(b.records, 1)
+		// One record cannot show whether the cost is for the record or for the call.
+		if !b.hasTriedSeveral && 2*took <= b.maxCallTime {
+			b.records = 2
+		}
+	case isFull && varying < spare/2:
+		b.records = max(int(time.Duration(size)*spare/2/max(varying, spare/4)), size+size/8)
+		if mayTry {
+			b.records = max(b.records, size+1)
+		}
 	}
 	b.records = min(b.records, b.recordsMax)
 }

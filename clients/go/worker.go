@@ -75,7 +75,7 @@ func (w Worker) run(ctx context.Context, takesBatches bool, handler func(context
 		return err
 	}
 	m := &membership{Worker: w, request: w.request(), takesBatches: takesBatches}
-	m.batchSize = batchSize{records: w.MaxRecords, recordsMax: w.MaxRecords}
+	m.batchSize = batchSize{records: w.MaxRecords, recordsMax: w.MaxRecords, maxCallTime: w.MaxCallTime}
 	// A program that waits for large batches has chosen their size.
 	if takesBatches && w.MaxWait == 0 {
 		m.batchSize.records = min(firstBatchRecords, w.MaxRecords)

@@ -30,8 +30,10 @@ class _Event(NamedTuple):
 
 
 class _Shard:
-    def __init__(self) -> None:
+    def __init__(self, queued_at: float) -> None:
         self.events: deque[_Event] = deque()
+        # The time of its first event or of its last delivery.
+        self.queued_at = queued_at
         self.size = 0
         self.records = 0
         # The gaps and the shard's end. No batch continues across one, so the records before it do not wait.
@@ -56,7 +58,7 @@ class Backlog:
         return self._size > self._size_max
 
     def add(self, lease: Lease, content: list[Record] | Gap | None, end: Position, read_at: float) -> None:
-        shard = self._shards.get(lease) or self._shards.setdefault(lease, _Shard())
+        shard = self._shards.get(lease) or self._shards.setdefault(lease, _Shard(read_at))
         if isinstance(content, list):
             size = _size(content)
             shard.records += len(content)
@@ -73,13 +75,13 @@ class Backlog:
             self._size -= shard.size
 
     def take(self, records_max: int, time: float) -> Delivery | None:
-        """Serves the oldest records that need not wait. If memory is short, the largest batch stops waiting."""
+        """Serves in turn the shards that need not wait. If memory is short, the largest batch stops waiting."""
         if time < self.due_at:
             return None
         shards = self._shards
         due = [lease for lease in shards if self._due_at(shards[lease]) <= time] if self._max_wait else shards
         if due:
-            lease = min(due, key=lambda lease: shards[lease].events[0].read_at)
+            lease = min(due, key=lambda lease: shards[lease].queued_at)
         elif self.is_full():
             lease = max(shards, key=lambda lease: shards[lease].size)
         else:
@@ -87,6 +89,7 @@ class Backlog:
             return None
 
         shard = shards[lease]
+        shard.queued_at = time
         if isinstance(shard.events[0].content, list):
             delivery = Delivery(lease, *self._join(shard, records_max))
         else:

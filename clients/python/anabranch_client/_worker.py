@@ -74,6 +74,7 @@ class Worker:
         self._membership = Membership(client or Client(), self._request, unpack_aggregates, max_call_time)
         self._keeper = self._membership.keeper
         self._on_gap = on_gap
+        self._max_call_time = max_call_time
         self._max_wait = max_wait
         self._stream = stream
 
@@ -84,7 +85,7 @@ class Worker:
         handler's exception names the shard and the sequence number.
         """
         keeper = self._keeper
-        size = BatchSize(self._request.max_records, self._request.max_records)
+        size = BatchSize(self._request.max_records, self._request.max_records, self._max_call_time)
 
         def process(lease: Lease, records: list[Record], end: Position) -> None:
             for record in records:
@@ -101,7 +102,7 @@ class Worker:
         keeper = self._keeper
         records_max = self._request.max_records
         # A program that waits for large batches has chosen their size.
-        size = BatchSize(records_max if self._max_wait else FIRST_RECORDS, records_max)
+        size = BatchSize(records_max if self._max_wait else FIRST_RECORDS, records_max, self._max_call_time)
 
         def process(lease: Lease, records: list[Record], end: Position) -> None:
             if keeper.enter(lease):

@@ -54,8 +54,17 @@ def the_largest_batch_stops_waiting_when_memory_is_short():
     assert backlog.take(1000, 2) is None
 
 
-def _sizes(call_seconds, record_seconds, is_renewed=True):
-    size = BatchSize(25, 500)
+def a_quiet_shard_waits_for_one_batch_of_a_busy_one():
+    backlog = Backlog(10, 0)
+    backlog.add("busy", _records(0, 100), ("99", None), 0)
+    backlog.add("quiet", _records(0, 1), ("0", None), 1)
+    assert [backlog.take(10, time).lease for time in (2, 3, 4)] == ["busy", "quiet", "busy"]
+
+
+def _sizes(call_seconds, record_seconds, is_renewed=True, first_call=None):
+    size = BatchSize(25, 500, 300 if is_renewed else 0)
+    if first_call:
+        size.learn(*first_call, LEASE_SECONDS, has_lapsed=False)
     sizes = []
     for _ in range(8):
         sizes.append(size.records)
@@ -65,7 +74,25 @@ def _sizes(call_seconds, record_seconds, is_renewed=True):
 
 
 def batches_shrink_to_fit_the_lease_time_unless_that_saves_no_time():
-    assert _sizes(0, 1)[:3] == [25, 3, 3]
+    assert _sizes(0, 1)[:3] == [25, 3, 5]
     assert _sizes(0, 12) == [25, 1, 1, 1, 1, 1, 1, 1]
     assert _sizes(12, 0) == [25, 6, 25, 50, 100, 200, 400, 500]
     assert _sizes(12, 0, is_renewed=False) == [25, 6, 1, 1, 1, 1, 1, 1]
+    assert _sizes(6, 0) == [25, 12, 25, 50, 100, 200, 400, 500]
+    assert _sizes(6, 0, is_renewed=False) == [25] * 8
+
+
+def batches_grow_again_after_one_slow_call_and_after_a_first_call_with_one_record():
+    assert _sizes(2, 0, first_call=(25, 30)) == [2, 4, 8, 16, 32, 64, 128, 256]
+    assert _sizes(4.5, 0, first_call=(25, 200)) == [1, 2, 3, 4, 5, 6, 7, 8]
+    assert _sizes(12, 0, first_call=(1, 12)) == [2, 1, 2, 4, 8, 16, 32, 64]
+    assert _sizes(0, 12, first_call=(1, 12)) == [2, 1, 1, 1, 1, 1, 1, 1]
+
+
+def no_growth_takes_a_steady_handler_past_the_lease_time():
+    for seed in range(500):
+        chance = random.Random(seed)
+        call_seconds = chance.uniform(0, 7)
+        record_seconds = 10 ** chance.uniform(-4, 0) * (LEASE_SECONDS - call_seconds) / 25
+        largest = max(_sizes(call_seconds, record_seconds, is_renewed=seed % 2))
+        assert call_seconds + largest * record_seconds <= LEASE_SECONDS, seed
