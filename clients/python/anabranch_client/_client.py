@@ -50,6 +50,12 @@ def _follow_gevent() -> None:
         init_gevent()
 
 
+def is_in_gevent_hub() -> bool:
+    """An idle process runs its signal handlers there, where nothing can wait."""
+    hub = sys.modules.get("gevent.hub")
+    return hub is not None and isinstance(hub.getcurrent(), hub.Hub)
+
+
 def is_forked() -> bool:
     return _grpc_process not in (None, os.getpid())
 

@@ -1,13 +1,9 @@
-"""Reports the records that have failed permanently: to the flushes, and to the log."""
+"""Decides which flushes report a record that has failed permanently."""
 
-import contextlib
 import threading
 from dataclasses import dataclass
 
-from ._clock import now
-from ._errors import Error, log
-
-_LOG_INTERVAL_SECONDS = 1
+from ._errors import Error
 
 
 class Caller:
@@ -34,6 +30,15 @@ class Flushes:
         # The failure with the highest number.
         self._newest: Error | None = None
         self._newest_number = 0
+        self._local = threading.local()
+
+    def caller(self) -> Caller:
+        """The current thread. This needs no lock."""
+        try:
+            caller: Caller = self._local.caller
+        except AttributeError:
+            caller = self._local.caller = Caller()
+        return caller
 
     def begin(self, end: int) -> Flush:
         flush = Flush(end, self._unreported)
@@ -53,47 +58,12 @@ class Flushes:
             if oldest < flush.end:
                 flush.error = flush.error or error
 
-    def report(self, flush: Flush, caller: Caller) -> Error | None:
+    def report(self, flush: Flush) -> Error | None:
         """Returns the error of a flush that has ended, and counts it as reported."""
+        caller = self.caller()
         error = caller.error or flush.error
         caller.error = None
         if flush.error and self._unreported:
             # A record that was put after this flush began still needs a flush of its own.
             self._unreported = self._newest if self._newest_number >= flush.end else None
         return error
-
-
-class FailureLog:
-    """Joins the failures of one second in one line."""
-
-    def __init__(self, stream: str) -> None:
-        self._stream = stream
-        # Held while a line is written, so that the process does not exit meanwhile.
-        self._lock = threading.RLock()
-        self._count = 0
-        self._first: Error | None = None
-        self._quiet_until = 0.0
-
-    def record(self, count: int, first: Error) -> None:
-        with self._lock:
-            self._count += count
-            if self._first:
-                return
-            self._first = first
-            if now() >= self._quiet_until:
-                self.write()
-                return
-
-        timer = threading.Timer(self._quiet_until - now(), self.write)
-        timer.daemon = True
-        # Some versions of Python start no thread during their exit, which writes the line anyway.
-        with contextlib.suppress(RuntimeError):
-            timer.start()
-
-    def write(self) -> None:
-        with self._lock:
-            if self._first:
-                log.error("records for %s have failed: %d, the first with %s", self._stream, self._count, self._first)
-                self._count = 0
-                self._first = None
-                self._quiet_until = now() + _LOG_INTERVAL_SECONDS

@@ -3,7 +3,7 @@
 import contextlib
 import threading
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 import grpc
 
@@ -19,7 +19,10 @@ def stream_ref(stream: str) -> dict[str, str]:
 
 
 class Link:
-    def __init__(self, client: Client, activity: str, *options: tuple[str, int]) -> None:
+    def __init__(
+        self, client: Client, activity: str, *options: tuple[str, int], warn: Callable[[str], None] = log.warning
+    ) -> None:
+        self._warn = warn
         self._client = client
         self._activity = activity
         self._options = options
@@ -51,11 +54,15 @@ class Link:
             raise Error("CANCELLED", "another thread has closed the channel", "CANCELLED") from None
 
     def report_retry(self, error: Error) -> None:
-        log.warning("%s again: %s: %s", self._activity, self._endpoints[0], error)
+        self._warn(f"{self._activity} again: {self._endpoints[0]}: {error}")
 
     def close(self) -> None:
         """Cancels the open calls, whose failures are then not reported."""
         self._disconnect()
+
+    def abandon(self) -> None:
+        """For a channel that could not start its thread, because closing it would never end."""
+        self._channel = None
 
     def _connect(self) -> grpc.Channel:
         with self._lock:

@@ -9,7 +9,8 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from ._errors import Error
-from ._failures import Caller, FailureLog, Flushes
+from ._failures import Caller, Flushes
+from ._producer_log import ProducerLog
 
 # A stream keeps its receipts for at least two minutes. A later resend could be stored again.
 RESEND_SECONDS_MAX = 90
@@ -45,7 +46,7 @@ class Pending(Future[Stored]):
 
 @dataclass(eq=False)
 class Rejection:
-    """The permanent failure of the last call. A `put` requests a probe, which is a call without records."""
+    """The permanent failure of the last call. A probe, which is a call without records, finds its end."""
 
     error: Error
     next_probe_at: float
@@ -70,7 +71,7 @@ class Outbox:
         self.is_finished = False
         self.rejection: Rejection | None = None
         self.flushes = Flushes()
-        self.log = FailureLog(stream)
+        self.log = ProducerLog(stream)
 
     def hurry(self) -> None:
         self.urgent_below = self.next_number

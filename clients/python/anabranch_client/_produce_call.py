@@ -4,6 +4,8 @@ import math
 from collections import deque
 from collections.abc import Iterator
 
+import grpc
+
 from ._clock import now
 from ._errors import Error
 from ._link import Link
@@ -42,8 +44,7 @@ class ProduceCall:
             self._outbox.unsent = deque(self._outbox.pending.values())
         try:
             with link.attempt() as channel:
-                responses = RecordsStub(channel).Produce(self._requests(), timeout=_DEADLINE_SECONDS)
-                for response in responses:
+                for response in self._responses(link, channel):
                     self._outbox.settle(self._receive(response))
                 if self._in_flight:
                     raise Error("UNAVAILABLE", "the call ended without all results", "UNAVAILABLE")
@@ -60,6 +61,15 @@ class ProduceCall:
         if self._retried:
             link.report_retry(next(iter(self._retried.values())))
         return bool(self._retried)
+
+    def _responses(self, link: Link, channel: grpc.Channel) -> Iterator[pb.ProduceResponse]:
+        try:
+            yield from RecordsStub(channel).Produce(self._requests(), timeout=_DEADLINE_SECONDS)
+        except RuntimeError as error:
+            # Each call starts threads, which fails while the process is at its limit.
+            link.abandon()
+            link.report_retry(failure := Error("RESOURCE_EXHAUSTED", str(error), "RESOURCE_EXHAUSTED"))
+            raise failure from error
 
     def _requests(self) -> Iterator[pb.ProduceRequest]:
         yield pb.ProduceRequest(open=self._opening)

@@ -4,13 +4,13 @@ import os
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
+from functools import cached_property
 from typing import Self
 
 from . import _exit
-from ._client import Client, claim_process, is_forked
+from ._client import Client, claim_process, is_forked, is_in_gevent_hub
 from ._clock import now, pause
 from ._errors import Error
-from ._failures import Caller
 from ._link import Link, stream_ref
 from ._outbox import RECORD_OVERHEAD_BYTES, RESEND_SECONDS_MAX, Outbox, Pending, Rejection, Stored
 from ._produce_call import BATCH_RECORDS, ProduceCall
@@ -24,11 +24,8 @@ _INTERRUPTED_CLOSE_SECONDS = 5
 _THREAD_END_SECONDS = 2
 _PROBE_SECONDS = 2
 _PROBE_PAUSE_SECONDS = 1
-
-
-class _ThreadState(threading.local):
-    def __init__(self) -> None:
-        self.caller = Caller()
+# Without these probes, a `put` that cannot wait would report an error that has ended long ago.
+_IDLE_PROBE_PAUSE_SECONDS = 10
 
 
 class Producer:
@@ -49,13 +46,18 @@ class Producer:
         if not (linger >= 0 and buffer_bytes > 0 and retry_timeout > 0):
             raise ValueError(f"{buffer_bytes=} and {retry_timeout=} must be positive, and {linger=} at least 0")
         self._opening = pb.ProduceOpen(stream=stream_ref(stream), record_timeout=_RECORD_TIMEOUT, unique_numbers=True)
-        self._link = Link(client or Client(), "sending")
+        self._stream = stream
+        self._client = client or Client()
         self._linger = linger
         self._buffer_bytes = buffer_bytes
         self._retry_timeout = retry_timeout
-        self._outbox = Outbox(stream)
-        self._local = _ThreadState()
         self._thread: threading.Thread | None = None
+
+    @cached_property
+    def _outbox(self) -> Outbox:
+        """Created at the first use, because gunicorn's `--preload` gives locks to gevent only after the import."""
+        outbox: Outbox = vars(self).setdefault("_outbox", Outbox(self._stream))
+        return outbox
 
     def put(
         self, partition_key: str, data: bytes, *, explicit_hash_key: int | None = None, timeout: float | None = None
@@ -74,9 +76,9 @@ class Producer:
         entry = pb.PutEntry(partition_key=partition_key, data=data)
         if explicit_hash_key is not None:
             entry.explicit_hash_key = str(explicit_hash_key)
-        record = Pending(entry.SerializeToString(), size, self._local.caller)
-
         outbox = self._outbox
+        record = Pending(entry.SerializeToString(), size, outbox.flushes.caller())
+
         with outbox.changed:
             if outbox.bytes >= self._buffer_bytes:
                 self._wait(lambda: outbox.bytes < self._buffer_bytes or outbox.is_closed, timeout)
@@ -115,7 +117,7 @@ class Producer:
                 self._wait(lambda: outbox.settled_below() >= flush.end, timeout)
             finally:
                 outbox.flushes.waiting.remove(flush)
-            if error := outbox.flushes.report(flush, self._local.caller):
+            if error := outbox.flushes.report(flush):
                 raise error
 
     def close(self, timeout: float | None = None) -> None:
@@ -124,13 +126,17 @@ class Producer:
             return
         with self._outbox.changed:
             self._outbox.is_closed = True
-        if not self._thread:
+            self._outbox.hurry()
+        # In the hub, the thread sends the buffer by itself, and the exit waits for it.
+        if not self._thread or is_in_gevent_hub():
             return
         try:
             self.flush(timeout)
         finally:
             self._halt()
             self._await_thread()
+            _exit.forget(self._outbox)
+            self._outbox.log.write()
 
     def __enter__(self) -> Self:
         return self
@@ -173,9 +179,15 @@ class Producer:
     def _start(self) -> None:
         # Chosen this late, so that each fork of an unused producer is a writer of its own.
         self._opening.writer_id = os.urandom(16)
+        self._link = Link(self._client, "sending", warn=self._outbox.log.retry)
         self._thread = threading.Thread(target=self._run, name="anabranch-producer", daemon=True)
+        try:
+            self._thread.start()
+        except RuntimeError:
+            # The process is at its limit of threads, so the next `put` tries again.
+            self._thread = None
+            raise
         _exit.watch(self._outbox)
-        self._thread.start()
 
     def _halt(self) -> None:
         with self._outbox.changed:
@@ -207,7 +219,8 @@ class Producer:
 
         with outbox.changed:
             outbox.unsent.clear()
-            outbox.changed.wait_for(lambda: outbox.pending or outbox.is_closed or is_probing())
+            seconds = _IDLE_PROBE_PAUSE_SECONDS if outbox.rejection else None
+            outbox.changed.wait_for(lambda: outbox.pending or outbox.is_closed or is_probing(), seconds)
             return not outbox.is_halted and (bool(outbox.pending) or not outbox.is_closed)
 
     def _reject(self, error: Error) -> None:
@@ -226,8 +239,6 @@ class Producer:
             outbox.settle(failed)
         finally:
             self._link.close()
-            outbox.log.write()
-            _exit.forget(outbox)
             with outbox.changed:
                 # A callback that raises SystemExit leaves its records here.
                 outbox.pending.clear()

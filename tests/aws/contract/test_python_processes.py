@@ -22,11 +22,19 @@ if __name__ == "__main__":
     child.start()
     child.join()
 """
+# The main thread of a child counts as ended once its finalizers have run.
+IN_LATE_THREAD = """
+import threading
+def put_all(put=put_all):
+    {}
+    threading.Thread(target=lambda: (threading.main_thread().join(), put())).start()
+"""
 EXITS = {
     "main": "put_all()",
     "atexit": "import atexit; atexit.register(put_all)",
     "fork": IN_CHILD.format("fork"),
     "spawn": IN_CHILD.format("spawn"),
+    "thread": IN_LATE_THREAD.format("") + IN_CHILD.format("fork"),
     "celery": """
 import celery, signal
 app = celery.Celery(broker="memory://")
@@ -50,6 +58,50 @@ def request(number):
 gevent.joinall([gevent.spawn(request, number) for number in range(50)], raise_error=True)
 for number in range(50, 100):
     producer.put("key", b"%d" % number)
+"""
+GEVENT_SIGNAL = """
+import gevent, signal
+put_all()
+signal.signal(signal.SIGALRM, lambda *_: (producer.close(60), sys.exit(0)))
+signal.setitimer(signal.ITIMER_REAL, 0.1)
+gevent.sleep(3600)
+"""
+PATCH = "from gevent import monkey; monkey.patch_all(ssl=False)\n"
+# The handler holds its lock while it waits for the producer.
+LOGGING = """
+import logging
+class Handler(logging.Handler):
+    def emit(self, record):
+        print(record.getMessage())
+        if record.name == "root":
+            failing.put("key", b"line")
+            try:
+                failing.flush(60)
+            except Error as error:
+                print(error.code)
+logging.getLogger().addHandler(Handler())
+logging.warning("first")
+failing.close()
+"""
+# No thread can start with such a stack.
+THREAD_LIMIT = """
+import threading
+threading.stack_size(1 << 46)
+try:
+    producer.put("key", b"rejected")
+except RuntimeError:
+    print("no thread")
+
+# The producer's thread now starts, and the first one of gRPC does not.
+def start(thread, start=threading.Thread.start):
+    is_limited = threading.current_thread().name == "anabranch-producer" and not limited
+    limited.extend([thread] * is_limited)
+    threading.stack_size(1 << 46 if is_limited else 0)
+    start(thread)
+limited = []
+threading.Thread.start = start
+put_all()
+producer.close(60)
 """
 # Each producer gets the signal at another line of its second put. The program prints the records that must be stored.
 SIGNALS = """
@@ -103,12 +155,18 @@ def _run(stream, folder, text):
 
 
 @pytest.mark.parametrize(
-    "kind", ["main", "fork", *(pytest.param(kind, marks=pytest.mark.slow) for kind in ("atexit", "spawn", "celery"))]
+    "kind",
+    ["main", "fork", "thread", *(pytest.param(kind, marks=pytest.mark.slow) for kind in ("atexit", "spawn", "celery"))],
 )
 def a_process_sends_its_buffer_at_a_normal_exit(stream, tmp_path, kind):
     _, log = _run(stream, tmp_path, START + EXITS[kind])
     assert list(stream.stored().values()) == ALL
     assert "records" not in log
+
+
+def a_child_sends_what_a_thread_adds_to_a_used_producer_after_the_finalizers(stream, tmp_path):
+    _run(stream, tmp_path, START + IN_LATE_THREAD.format("producer.put('key', b'early')") + IN_CHILD.format("fork"))
+    assert list(stream.stored().values()) == [b"early", *ALL]
 
 
 def a_child_logs_the_records_that_fail_at_its_exit(stream, tmp_path):
@@ -117,11 +175,40 @@ def a_child_logs_the_records_that_fail_at_its_exit(stream, tmp_path):
 
 
 @pytest.mark.parametrize(
-    "setup", ["", "from grpc.experimental.gevent import init_gevent; init_gevent()"], ids=["plain", "initialised"]
+    "setup",
+    [PATCH + START, f"{PATCH}from grpc.experimental.gevent import init_gevent; init_gevent(){START}", START + PATCH],
+    ids=["plain", "initialised", "preloaded"],
 )
 def greenlets_of_gevent_share_a_producer(stream, tmp_path, setup):
-    _, log = _run(stream, tmp_path, f"from gevent import monkey; monkey.patch_all()\n{setup}{START}{GEVENT}")
-    assert (sorted(stream.stored().values()), log) == (sorted(ALL), "")
+    _, log = _run(stream, tmp_path, setup + GEVENT)
+    assert sorted(stream.stored().values()) == sorted(ALL)
+    assert log == ""
+
+
+def a_close_in_the_hub_of_gevent_drops_nothing(stream, tmp_path):
+    _, log = _run(stream, tmp_path, PATCH + START + GEVENT_SIGNAL)
+    assert (list(stream.stored().values()), log) == (ALL, "")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "code"),
+    [
+        ("'absent'", b"ResourceNotFoundException"),
+        ("'any', client=Client(f'127.0.0.1:{bound.getsockname()[1]}'), retry_timeout=0.1", b"TimedOut"),
+    ],
+    ids=["rejected", "retried"],
+)
+def a_logging_handler_can_wait_for_a_failing_producer(stream, tmp_path, arguments, code):
+    setup = "import socket; from anabranch_client import Client; (bound := socket.socket()).bind(('127.0.0.1', 0))"
+    lines, _ = _run(stream, tmp_path, f"{START}{setup}\nfailing = Producer({arguments}){LOGGING}")
+    assert lines[:2] == [b"first", code]
+    assert any(b"have failed: 1" in line for line in lines)
+
+
+def a_producer_outlives_a_limit_of_threads(stream, tmp_path):
+    lines, log = _run(stream, tmp_path, START + THREAD_LIMIT)
+    assert (lines, list(stream.stored().values())) == ([b"no thread"], ALL)
+    assert "can't start new thread" in log
 
 
 def a_signal_handler_can_close_the_producer_at_any_line_of_a_put(stream, tmp_path):

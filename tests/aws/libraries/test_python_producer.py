@@ -118,6 +118,17 @@ def put_reports_a_missing_stream_until_it_exists_also_without_waiting(node, clie
     assert _data(client, name, "shardId-000000000000") == [b"later"]
 
 
+@pytest.mark.slow
+def an_idle_producer_notices_that_its_stream_now_exists(node, client, new_name):
+    producer = _producer(node, name := new_name())
+    assert producer.put("key", b"early").exception(CALL_SECONDS_MAX).code == "ResourceNotFoundException"
+    client.create_stream(StreamName=name, ShardCount=1)
+    wait_until(lambda: not producer._outbox.rejection, "a probe without a put")
+    assert producer.put("key", b"later", timeout=0).result(CALL_SECONDS_MAX).shard_id == "shardId-000000000000"
+    with pytest.raises(library.Error, match="ResourceNotFoundException"):
+        producer.close()
+
+
 def a_full_buffer_blocks_and_a_close_that_times_out_fails_the_rest(node, stream):
     producer = _producer(node, stream, buffer_bytes=1)
     producer.put("key", b"connects").result(CALL_SECONDS_MAX)
