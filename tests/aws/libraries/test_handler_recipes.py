@@ -40,10 +40,15 @@ class _Guide(ExitStack):
     def put(self, lines, *options):
         self.commands.output("put", "deposits", "--key=ann", *options, stdin=b"\n".join(lines))
 
+    def code(self, heading):
+        return re.search("```python\n(.*?)```", PAGE.split(f"\n## {heading}\n")[1], re.DOTALL)[1]
+
+    def place(self, **variables):
+        return {"cwd": self.folder, "env": self.commands.environment | variables}
+
     def start(self, heading, **variables):
-        code = re.search("```python\n(.*?)```", PAGE.split(f"\n## {heading}\n")[1], re.DOTALL)[1]
-        place = {"cwd": self.folder, "env": self.commands.environment | variables}
-        process = self.enter_context(subprocess.Popen([sys.executable, "-c", code], stdout=subprocess.PIPE, **place))
+        command = [sys.executable, "-c", self.code(heading)]
+        process = self.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE, **self.place(**variables)))
         self.callback(process.kill)
         return process
 
@@ -68,6 +73,17 @@ def the_loader_writes_a_full_batch_as_one_file(guide, tmp_path):
     _stop(loader)
     [file] = tmp_path.glob("*.jsonl")
     assert file.read_bytes().splitlines() == [FIRST_DEPOSIT, *lines[:9_999]]
+
+
+def the_loader_does_not_replace_a_file_with_a_shorter_batch(guide, tmp_path):
+    def load(count):
+        code = guide.code("Load one large batch a minute").split("worker = ")[0]
+        batch = f"[Record('key', b'%d' % n, 'shard', str(n), None, None, 1) for n in range({count})]"
+        subprocess.run([sys.executable, "-c", f"{code}load({batch})"], **guide.place(), check=True)
+
+    load(100)
+    load(10)
+    assert len({line for file in tmp_path.glob("*.jsonl") for line in file.read_bytes().splitlines()}) == 100
 
 
 def the_database_books_each_record_once_although_all_arrive_again(guide, tmp_path):
@@ -105,7 +121,7 @@ def the_async_handler_keeps_its_connection_across_calls(guide):
 
 
 def bad_records_become_dead_letters_and_the_shard_continues(guide):
-    bad = [b"not JSON", b"[]", b"{}"]
+    bad = [b"not JSON", b"[]", b"{}", b'{"cents": 1e999}', b"[" * 100_000]
     guide.put([*bad, b'{"cents": 3}'])
     worker = guide.start("Set bad records aside")
     assert [worker.stdout.readline() for _ in range(2)] == [b"250\n", b"3\n"]
