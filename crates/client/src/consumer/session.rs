@@ -40,7 +40,8 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 const LISTINGS_MAX: usize = 6;
 /// How long the listing of the groups may delay the first join.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(2);
-const LAPSED: &str = "the leases could not be renewed in time; if the link is slow, raise the lease time \
+const LAPSED: &str = "the leases could not be renewed in time, so records may repeat; check the cluster's health, and \
+                      if the link is slow, raise the lease time \
                       (--lease-time, failoverTimeMillis or ConsumerConfig::lease_time)";
 
 /// What all leases of a worker share.
