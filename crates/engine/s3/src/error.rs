@@ -65,7 +65,7 @@ pub(crate) fn cause(error: &dyn std::error::Error) -> String {
     let words =
         Vec::from_iter(message.split(|c: char| c.is_whitespace() || c.is_control()).filter(|word| !word.is_empty()));
     let message = String::from_iter(words.join(" ").chars().take(MESSAGE_CHARS_MAX));
-    if message.is_empty() { code } else { format!("{code}: {}", message.trim_end_matches('.')) }
+    if message.is_empty() { code } else { format!("{code}: {}", message.trim_end_matches(['.', ' '])) }
 }
 
 /// The code of an XML response, or else the first line of the innermost error.

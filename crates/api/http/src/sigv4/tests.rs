@@ -302,7 +302,8 @@ fn missing_parts_of_the_header_are_listed_in_the_recorded_order() {
 fn an_error_message_truncates_a_long_header() {
     const CHARACTERS_MAX: usize = 4_096 + "...".len();
     let mut parts = request("/", &SIGNED);
-    let no_text = http::HeaderValue::from_bytes(&[0xff; 15 << 10]).expect("any byte but control characters");
+    let header = [b"AWS4-HMAC-SHA256 ".as_slice(), &[0xff; 15 << 10]].concat();
+    let no_text = http::HeaderValue::from_bytes(&header).expect("any byte but control characters");
     parts.headers.insert("authorization", no_text);
     assert_eq!(rejected(&parts, NOW).1.chars().count(), CHARACTERS_MAX);
     let name = format!("x-amz-{}", "a".repeat(15 << 10));
