@@ -1,4 +1,4 @@
-"""The mirror and the export do not take one page without an iterator for the end of a shard."""
+"""The mirror and the export do not take a page without an iterator for the end of a shard."""
 
 import pytest
 from kinesis_proxy import Proxy
@@ -10,16 +10,22 @@ def source(own_node):
     return Stream(own_node.api).create(1)
 
 
-@pytest.fixture
-def mirror(source, start_node, tmp_path):
-    """It reads pages of 20 records. The first one that ends with record 39 lacks its iterator."""
+@pytest.fixture(params=["one empty page", "all full pages"])
+def mirror(request, source, start_node, tmp_path):
+    """It reads pages of 20 records, and some of them lack their iterator."""
+    is_once = request.param == "one empty page"
     target = start_node("--no-limits", "--groups=1", data_dir=tmp_path / "target")
     cut = []
 
     def get(request, forward):
         page = forward(request | {"Limit": min(request["Limit"], 20)})
-        if not cut and len(page.get("Records", [])) == 20 and page["Records"][-1]["Data"] == "MzkuMA==":
+        if len(page.get("Records", [])) < 20 or page.get("ChildShards"):
+            return page
+        if not is_once:
             cut.append(page.pop("NextShardIterator"))
+        elif not cut and page["Records"][-1]["Data"] == "MzkuMA==":
+            cut.append(page.pop("NextShardIterator"))
+            page["Records"] = []
         return page
 
     with Proxy(source.api) as proxy, Mirror(proxy.api, target.api, tmp_path) as commands:

@@ -30,6 +30,8 @@ const ARRIVED_WITHIN: Duration = Duration::from_millis(1);
 /// The longest that a steady flow of events delays the first of them.
 const JOIN_TIME_MAX: Duration = Duration::from_millis(50);
 const DOUBTFUL_END: &str = "incomplete page";
+/// Keeps one short fault of the source from cutting both a page and its repeat.
+const DOUBTFUL_END_PAUSE: Duration = Duration::from_millis(500);
 
 /// Bounds the calls in flight and the bytes of the pages in memory, over all shards.
 pub(crate) struct Lane {
@@ -220,6 +222,7 @@ impl<'a> Reader<'a> {
                     let is_closed = || stream.ending(self.shard).is_some() || stream.has_expired(self.shard);
                     self.expects_end = is_closed() || stream.list().await.map(|_| is_closed())?;
                     if self.expects_end {
+                        tokio::time::sleep(DOUBTFUL_END_PAUSE).await;
                         continue;
                     }
                 }
@@ -275,8 +278,10 @@ impl<'a> Reader<'a> {
         let (body, memory, read_ms) = fetched;
         let response: Response<'_> = serde_json::from_slice(&body).map_err(CallError::lost)?;
         let has_children = response.child_shards.is_some_and(|children| !children.is_empty());
-        // AWS has returned such a page for an open shard. Some emulators end every shard with one.
-        if response.next.is_none() && !has_children && !self.expects_end {
+        // AWS has omitted the next position for an open shard. Some emulators end every shard that way. If the page has
+        // records, a new iterator continues after them.
+        let has_no_rest = response.next.is_none() && response.records.is_empty();
+        if has_no_rest && !has_children && !self.expects_end {
             let message = format!("it has no next position, although {} is open", self.shard);
             return Err(CallError::new(500, DOUBTFUL_END, &message));
         }
@@ -287,9 +292,8 @@ impl<'a> Reader<'a> {
         let behind_ms = response.millis_behind_latest.unwrap_or(0);
         let is_drained = records.is_empty() && behind_ms == 0;
         // moto counts its records from 1, and never ends an iterator.
-        let is_last = response.next.is_none()
-            || has_children
-            || (is_drained && ending.is_some_and(|number| number.parse::<u64>().is_ok()));
+        let is_last =
+            has_no_rest || has_children || (is_drained && ending.is_some_and(|number| number.parse::<u64>().is_ok()));
         let is_tip = is_drained && !is_last && ending.is_none();
         // AWS returns empty pages while it passes a time without records.
         let is_passing = records.is_empty() && behind_ms > 0 && !self.stream.endpoint.is_anabranch.get();
