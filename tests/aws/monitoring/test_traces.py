@@ -1,96 +1,44 @@
 """Traces, as a collector in this process receives them over OTLP/gRPC."""
 
 import importlib
+import json
 import secrets
+from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from queue import SimpleQueue
 
+import boto3
 import clients
 import grpc
 import grpc_stubs  # noqa: F401 (generates the modules below)
 import pytest
 import syncs
 import tiered
-from cluster import Cluster
-from google.protobuf.empty_pb2 import Empty
-from google.protobuf.unknown_fields import UnknownFieldSet
+from cluster import Cluster, page
+from otlp import CLIENT, SERVER, Collector
 from queue_client import Queue
 
 records = importlib.import_module("anabranch.v1.records_pb2")
 records_rpc = importlib.import_module("anabranch.v1.records_pb2_grpc")
 
-# Values of SpanKind and StatusCode. They and the field numbers below are from OpenTelemetry's trace.proto.
-SERVER, CLIENT = 2, 3
-ERROR = 2
 CALLER_SPAN = "00f067aa0ba902b7"
 STREAM = "traced"
+SHARD = "shardId-000000000000"
 STAGES = ["log.sync", "group.replicate", "group.apply"]
-
-
-def _all(message, number):
-    """The values of a field in an encoded protobuf message."""
-    return [field.data for field in UnknownFieldSet(Empty.FromString(message)) if field.field_number == number]
-
-
-def _one(message, number, default=b""):
-    return next(iter(_all(message, number)), default)
-
-
-def _texts(pairs):
-    """The attributes by name. Those that are not strings are empty."""
-    return {_one(pair, 1).decode(): _one(_one(pair, 2), 1).decode() for pair in pairs}
-
-
-@dataclass
-class Span:
-    trace: str
-    id: str
-    parent: str
-    name: str
-    kind: int
-    error: str | None
-    resource: dict
-    attributes: dict
-    # In nanoseconds.
-    start: int
-    end: int
-
-
-class Collector:
-    def __init__(self):
-        self.spans, self.headers = [], {}
-        self.server = grpc.server(ThreadPoolExecutor(2))
-        methods = {"Export": grpc.unary_unary_rpc_method_handler(self._export)}
-        service = "opentelemetry.proto.collector.trace.v1.TraceService"
-        self.server.add_generic_rpc_handlers([grpc.method_handlers_generic_handler(service, methods)])
-        self.url = f"http://127.0.0.1:{self.server.add_insecure_port('127.0.0.1:0')}"
-        self.server.start()
-
-    def _export(self, request, context):
-        self.headers |= dict(context.invocation_metadata())
-        for of_resource in _all(request, 1):
-            resource = _texts(_all(_one(of_resource, 1), 1))
-            for span in (span for scope in _all(of_resource, 2) for span in _all(scope, 2)):
-                ids, status = [_one(span, number).hex() for number in (1, 2, 4)], _one(span, 15)
-                error = _one(status, 2).decode() if _one(status, 3, 0) == ERROR else None
-                details = resource, _texts(_all(span, 9)), _one(span, 7), _one(span, 8)
-                self.spans.append(Span(*ids, _one(span, 5).decode(), _one(span, 6, 0), error, *details))
-        return b""
-
-    def named(self, name, trace=None):
-        return [span for span in self.spans if span.name == name and trace in (None, span.trace)]
-
-    def ancestry(self, span):
-        """The span and its ancestors, innermost first."""
-        parents = [other for other in self.spans if other.id == span.parent]
-        return [span, *(self.ancestry(parents[0]) if parents else [])]
+PUT = "Kinesis/PutRecord"
+RECORDS = "anabranch.v1.Records"
+ROUTINE_METHODS = [
+    "grpc.health.v1.Health/Check",
+    "anabranch.v1.ConsumerGroups/Renew",
+    "anabranch.v1.ConsumerGroups/Checkpoint",
+    "anabranch.v1.Records/Unheard",
+]
 
 
 @pytest.fixture
 def collector():
-    collector = Collector()
-    yield collector
-    collector.server.stop(0)
+    with Collector() as collector:
+        yield collector
 
 
 @pytest.fixture
@@ -107,17 +55,29 @@ def _new_trace(flags="01"):
     return trace, f"00-{trace}-{CALLER_SPAN}-{flags}"
 
 
-def _put(api, stream=STREAM, **headers):
+def _client(api, **headers):
     client = clients.kinesis(api, attempts=5)
     client.meta.events.register("before-send", lambda request, **_: request.headers.update(headers))
-    return client.put_record(StreamName=stream, PartitionKey="key", Data=b"x")
+    return client
+
+
+def _put(api, stream=STREAM, **headers):
+    return _client(api, **headers).put_record(StreamName=stream, PartitionKey="key", Data=b"x")
+
+
+def _xray(trace, sampled):
+    return {"X-Amzn-Trace-Id": f"Root=1-{trace[:8]}-{trace[8:]};Parent={CALLER_SPAN};Sampled={sampled}"}
+
+
+def _channel(api):
+    return grpc.insecure_channel(api.removeprefix("http://"))
 
 
 def _start(start_node, collector, **variables):
     return start_node("--stream", f"{STREAM}:1", environment={"OTEL_EXPORTER_OTLP_ENDPOINT": collector.url, **variables})
 
 
-def an_http_request_continues_the_callers_trace_and_reports_its_error(start_node, collector):
+def an_http_request_continues_the_callers_trace_and_a_clients_error_fails_no_span(start_node, collector):
     node = _start(
         start_node,
         collector,
@@ -134,19 +94,22 @@ def an_http_request_continues_the_callers_trace_and_reports_its_error(start_node
 
     [put] = collector.named("storage.put", good)
     request = collector.ancestry(put)[-1]
-    assert (request.name, request.parent, request.kind, request.error) == ("aws_request", CALLER_SPAN, SERVER, None)
-    assert [span.error for span in collector.named("aws_request", bad)] == ["ResourceNotFoundException"]
-    assert [span.parent for span in collector.named("aws_request") if span.trace not in (good, bad)] == [""]
+    assert (request.name, request.parent, request.kind, request.error) == (PUT, CALLER_SPAN, SERVER, None)
+    [rejected] = collector.named(PUT, bad)
+    assert rejected.attributes["rpc.response.status_code"] == "ResourceNotFoundException"
+    assert [span for span in collector.spans if span.error or "error.type" in span.attributes] == []
+    assert [span.parent for span in collector.named(PUT) if span.trace not in (good, bad)] == [""]
     assert request.resource["service.name"] == "broker"
     assert request.resource["deployment.environment.name"] == "staging"
     assert collector.headers["x-tenant"] == "blue"
 
 
-def a_grpc_call_continues_the_callers_trace_and_reports_its_error(start_node, collector):
+def a_grpc_call_continues_the_callers_trace_and_only_a_servers_error_fails_it(start_node, collector):
     node = _start(start_node, collector)
     (streamed, streamed_parent), (bad, bad_parent) = _new_trace(), _new_trace()
+    unknown, unknown_parent = _new_trace()
     _put(node.api)
-    with grpc.insecure_channel(node.api.removeprefix("http://")) as channel:
+    with _channel(node.api) as channel:
         stub = records_rpc.RecordsStub(channel)
         request = records.FollowRequest(
             stream={"name": STREAM}, shard_id="shardId-000000000000", position={"trim_horizon": {}}
@@ -157,15 +120,89 @@ def a_grpc_call_continues_the_callers_trace_and_reports_its_error(start_node, co
         request = records.PutRecordRequest(stream={"name": "missing"}, entry={"partition_key": "key"})
         with pytest.raises(grpc.RpcError):
             stub.PutRecord(request, metadata=[("traceparent", bad_parent)])
+        with pytest.raises(grpc.RpcError):
+            channel.unary_unary(f"/{RECORDS}/Unheard")(b"", metadata=[("traceparent", unknown_parent)])
     node.stop()
 
     call = collector.ancestry(collector.named("storage.read", streamed)[0])[-1]
-    assert (call.name, call.parent, call.kind, call.error) == ("grpc_request", CALLER_SPAN, SERVER, None)
-    assert [span.error for span in collector.named("grpc_request", bad)] == ["NotFound"]
+    assert (call.name, call.parent, call.kind, call.error) == (f"{RECORDS}/Follow", CALLER_SPAN, SERVER, None)
+    [rejected] = collector.named(f"{RECORDS}/PutRecord", bad)
+    assert (rejected.error, rejected.attributes["rpc.response.status_code"]) == (None, "NOT_FOUND")
+    [failed] = collector.named("grpc", unknown)
+    assert (failed.error, failed.attributes["error.type"]) == ("UNIMPLEMENTED", "UNIMPLEMENTED")
+    assert failed.attributes["rpc.method"] == "_OTHER"
+
+
+@pytest.mark.parametrize("propagators", ["", "tracecontext,xray"])
+def a_put_continues_the_trace_of_an_aws_sdk(start_node, collector, propagators):
+    node = _start(start_node, collector, OTEL_PROPAGATORS=propagators)
+    sampled, unsampled, outranked, balanced = (secrets.token_hex(16) for _ in range(4))
+    preferred, preferred_parent = _new_trace()
+    _put(node.api, **_xray(sampled, 1))
+    _put(node.api, **_xray(outranked, 1), traceparent=preferred_parent)
+    _put(node.api, **{"X-Amzn-Trace-Id": f"Root=1-{balanced[:8]}-{balanced[8:]}"})
+    _put(node.api, **_xray(unsampled, 0))
+    node.stop()
+
+    puts = collector.named(PUT)
+    assert {put.trace for put in puts if put.parent == CALLER_SPAN} == {sampled, preferred}
+    assert len([put for put in puts if not put.parent]) == (1 if propagators else 2)
+    assert {span.trace for span in collector.spans}.isdisjoint({unsampled, outranked, balanced})
+    assert collector.named("log.sync", sampled)
+
+
+def without_propagators_the_headers_of_clients_are_ignored(start_node, collector):
+    node = _start(start_node, collector, OTEL_PROPAGATORS="none")
+    _put(node.api, **_xray(secrets.token_hex(16), 1), traceparent=_new_trace()[1])
+    node.stop()
+    assert [put.parent for put in collector.named(PUT)] == [""]
+
+
+def a_request_has_the_name_and_the_attributes_of_the_conventions(start_node, collector):
+    node = _start(start_node, collector)
+    client = _client(node.api)
+    written = client.put_records(StreamName=STREAM, Records=[{"PartitionKey": "key", "Data": b"x"}] * 3)
+    start = client.get_shard_iterator(StreamName=STREAM, ShardId=SHARD, ShardIteratorType="TRIM_HORIZON")
+    client.get_records(ShardIterator=start["ShardIterator"])
+    _put_over_grpc(node.api)
+    node.stop()
+
+    [write], [read] = collector.named("Kinesis/PutRecords"), collector.named("Kinesis/GetRecords")
+    assert write.attributes == {
+        "rpc.system.name": "aws-api",
+        "rpc.method": "Kinesis/PutRecords",
+        "rpc.response.status_code": "ok",
+        "client.address": "127.0.0.1",
+        "messaging.system": "anabranch",
+        "messaging.destination.name": STREAM,
+        "messaging.operation.name": "PutRecords",
+        "messaging.operation.type": "send",
+        "messaging.batch.message_count": 3,
+        "anabranch.span.name": "aws_request",
+        "operation": "PutRecords",
+        "request_id": written["ResponseMetadata"]["RequestId"],
+    }
+    assert {"messaging.destination.name": STREAM, "messaging.operation.type": "receive"}.items() <= read.attributes.items()
+    [call] = collector.named(f"{RECORDS}/PutRecords")
+    expected = {"rpc.system.name": "grpc", "rpc.method": call.name, "anabranch.span.name": "grpc_request"}
+    assert (expected | {"messaging.destination.name": STREAM}).items() <= call.attributes.items()
+
+
+@pytest.mark.parametrize("log_format", ["text", "json"])
+def a_log_line_has_the_id_of_its_trace_only_if_that_is_sampled(start_node, collector, capfd, log_format):
+    node = start_node("--otlp-endpoint", collector.url, "--log-format", log_format, "--log-filter", "warn")
+    trace, parent = _new_trace()
+    _client(node.api, traceparent=parent).create_stream(StreamName="sampled", ShardCount=1)
+    _client(node.api, traceparent=_new_trace("00")[1]).create_stream(StreamName="dropped", ShardCount=1)
+    node.stop()
+
+    sampled, dropped = (line for line in capfd.readouterr().err.splitlines() if "kinesis:CreateStream" in line)
+    assert json.loads(sampled)["trace_id"] == trace if log_format == "json" else sampled.endswith(f" trace_id={trace}")
+    assert "trace_id" not in dropped
 
 
 def _put_over_grpc(api, **headers):
-    with grpc.insecure_channel(api.removeprefix("http://")) as channel:
+    with _channel(api) as channel:
         request = records.PutRecordsRequest(stream={"name": STREAM}, entries=[{"partition_key": "key"}])
         records_rpc.RecordsStub(channel).PutRecords(request, metadata=list(headers.items()))
 
@@ -173,7 +210,7 @@ def _put_over_grpc(api, **headers):
 def _produce(api, **headers):
     batch = {"records": [{"number": 0, "entry": {"partition_key": "key"}}]}
     requests = [records.ProduceRequest(open={"stream": {"name": STREAM}}), records.ProduceRequest(batch=batch)]
-    with grpc.insecure_channel(api.removeprefix("http://")) as channel:
+    with _channel(api) as channel:
         list(records_rpc.RecordsStub(channel).Produce(iter(requests), metadata=list(headers.items())))
 
 
@@ -218,7 +255,69 @@ def only_a_request_starts_a_trace(start_node, collector, sampler):
     queue.put(range(3))
     assert queue.acknowledge(queue.take(3)) == []
     node.stop()
-    assert {collector.ancestry(span)[-1].name for span in collector.spans} == {"aws_request"}
+    assert {collector.ancestry(span)[-1].attributes["anabranch.span.name"] for span in collector.spans} == {"aws_request"}
+    assert "messaging.destination.name" in collector.named("Kinesis/ReceiveQueueRecords")[0].attributes
+
+
+def _call_routinely(api, **headers):
+    with _channel(api) as channel:
+        for method in ROUTINE_METHODS:
+            channel.unary_unary(f"/{method}").future(b"", metadata=list(headers.items())).code()
+    for service, operation in [("dynamodb", "list_tables"), ("sts", "get_caller_identity")]:
+        keys = {"aws_access_key_id": "any", "aws_secret_access_key": "any"}
+        client = boto3.client(service, "us-east-1", endpoint_url=api, **keys)
+        client.meta.events.register("before-send", lambda request, **_: request.headers.update(headers))
+        getattr(client, operation)()
+
+
+@pytest.mark.parametrize("sampler", ["parentbased_always_on", "always_on"])
+def routine_calls_start_no_trace_but_join_a_sampled_one(start_node, collector, sampler):
+    node = _start(start_node, collector, OTEL_TRACES_SAMPLER=sampler)
+    trace, parent = _new_trace()
+    page(node.api, "/favicon.png")
+    _call_routinely(node.api)
+    _call_routinely(node.api, traceparent=_new_trace("00")[1])
+    _call_routinely(node.api, traceparent=parent)
+    node.stop()
+
+    assert {span.trace for span in collector.spans} == {trace}
+    joined = {span.name for span in collector.spans if span.parent == CALLER_SPAN}
+    assert joined == {*ROUTINE_METHODS[:-1], "grpc", "DynamoDB/ListTables", "STS/GetCallerIdentity"}
+
+
+def _produce_one_by_one(api, writes, **headers):
+    requests = SimpleQueue()
+    requests.put(records.ProduceRequest(open={"stream": {"name": STREAM}}))
+    with _channel(api) as channel:
+        responses = records_rpc.RecordsStub(channel).Produce(iter(requests.get, None), metadata=list(headers.items()))
+        for number in range(writes):
+            batch = {"batch": number, "records": [{"number": number, "entry": {"partition_key": "key"}}]}
+            requests.put(records.ProduceRequest(batch=batch))
+            assert any(response.stored for response in responses)
+        requests.put(None)
+        list(responses)
+
+
+def after_its_first_writes_a_produce_call_has_a_linked_trace_for_each(start_node, collector):
+    node = _start(start_node, collector)
+    trace, parent = _new_trace()
+    _produce_one_by_one(node.api, 20, traceparent=parent)
+    node.stop()
+
+    [call] = collector.named(f"{RECORDS}/Produce", trace)
+    syncs_by_trace = Counter(span.trace for span in collector.named("log.sync"))
+    assert syncs_by_trace.pop(trace) == 4
+    assert list(syncs_by_trace.values()) == [1] * 16
+    for own_trace in syncs_by_trace:
+        [root] = collector.named(f"send {STREAM}", own_trace)
+        assert (root.parent, root.links, root.attributes["messaging.batch.message_count"]) == ("", [call.id], 1)
+
+
+def each_write_of_a_produce_call_is_sampled_by_itself(start_node, collector):
+    node = _start(start_node, collector, OTEL_TRACES_SAMPLER="parentbased_traceidratio", OTEL_TRACES_SAMPLER_ARG="0.5")
+    _produce_one_by_one(node.api, 40)
+    node.stop()
+    assert 0 < len(collector.named(f"send {STREAM}")) == len(collector.named("storage.put")) < 40
 
 
 def the_sampler_follows_the_caller_and_its_ratio(start_node, collector):
@@ -229,18 +328,6 @@ def the_sampler_follows_the_caller_and_its_ratio(start_node, collector):
     _put(node.api)
     node.stop()
     assert {span.trace for span in collector.spans} == {sampled}
-
-
-@pytest.mark.parametrize(
-    ("name", "value"),
-    [("OTEL_SDK_DISABLED", "true"), ("OTEL_TRACES_EXPORTER", "none"), ("OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf")],
-)
-def a_variable_switches_traces_off(start_node, collector, capfd, name, value):
-    node = _start(start_node, collector, **{name: value})
-    _put(node.api, traceparent=_new_trace()[1])
-    node.stop()
-    assert collector.spans == []
-    assert (name in capfd.readouterr().err) == name.endswith("PROTOCOL")
 
 
 def a_forwarded_put_stays_in_its_trace(cluster, collector):
@@ -257,7 +344,19 @@ def a_forwarded_put_stays_in_its_trace(cluster, collector):
     chains = [collector.ancestry(put) for put in collector.named("storage.put", trace)]
     forwarded = max(chains, key=len)
     names = [span.name for span in forwarded]
-    assert names == ["storage.put", "peer_request", "peer_call", "gateway.put", "aws_request"]
+    assert names == ["storage.put", *["anabranch.peer.v1.StorageCalls/Put"] * 2, "gateway.put", PUT]
     _, served, sent, _, request = forwarded
     assert (served.kind, sent.kind, request.parent) == (SERVER, CLIENT, CALLER_SPAN)
     assert served.resource["service.instance.id"] != sent.resource["service.instance.id"]
+
+
+@pytest.mark.slow
+def nodes_start_no_trace_for_calls_to_each_other(cluster, collector, monkeypatch):
+    """This sampler ignores a caller's decision, so it would keep any call that carried an unsampled trace."""
+    monkeypatch.setenv("OTEL_TRACES_SAMPLER", "always_on")
+    cluster.start_parent(3, "--otlp-endpoint", collector.url, "--stream", f"{STREAM}:1").wait_settled()
+    for api in cluster.apis():
+        _call_routinely(api)
+        _put(api)
+    cluster.stop_parent()
+    assert {collector.ancestry(span)[-1].name for span in collector.spans} == {PUT}

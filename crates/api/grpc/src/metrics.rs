@@ -16,7 +16,7 @@ pub(crate) fn call_ended(method: &'static str, code: Code, elapsed: Duration) {
 }
 
 /// The code's name in the gRPC specification.
-fn code_name(code: Code) -> &'static str {
+pub(crate) fn code_name(code: Code) -> &'static str {
     match code {
         Code::Ok => "OK",
         Code::Cancelled => "CANCELLED",

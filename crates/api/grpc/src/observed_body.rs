@@ -4,7 +4,7 @@ use crate::charged_body::{CallMemory, no_memory};
 use crate::metrics;
 use anabranch_runtime::{BudgetExhausted, Charge, Clock};
 use anabranch_telemetry::GaugeGuard;
-use anabranch_telemetry::record_failure;
+use anabranch_telemetry::record_response;
 use anabranch_types::Monotonic;
 use bytes::Bytes;
 use http::HeaderMap;
@@ -54,11 +54,16 @@ impl Drop for Observation {
     /// A call without a status was cancelled by its client.
     fn drop(&mut self) {
         let elapsed = self.clock.monotonic().saturating_sub(self.started);
-        if let Some(code) = self.code.filter(|code| *code != Code::Ok) {
-            record_failure(&self.span, format_args!("{code:?}"));
-        }
-        metrics::call_ended(self.method, self.code.unwrap_or(Code::Cancelled), elapsed);
+        let code = self.code.unwrap_or(Code::Cancelled);
+        record_response(&self.span, metrics::code_name(code), is_server_error(code));
+        metrics::call_ended(self.method, code, elapsed);
     }
+}
+
+/// Source: OpenTelemetry, semantic conventions for gRPC.
+fn is_server_error(code: Code) -> bool {
+    use Code::{DataLoss, DeadlineExceeded, Internal, Unavailable, Unimplemented, Unknown};
+    matches!(code, Unknown | DeadlineExceeded | Unimplemented | Internal | Unavailable | DataLoss)
 }
 
 pub(crate) struct ObservedBody {

@@ -28,7 +28,7 @@ use anabranch_proto::latest::streams_server::StreamsServer;
 use anabranch_proto::timeout;
 use anabranch_runtime::{DeferredSpan, Env, Holder, Stalled};
 use anabranch_telemetry::fields::SPAN_KIND;
-use anabranch_telemetry::{continue_trace, keep_if_traced};
+use anabranch_telemetry::{RpcSystem, Traffic, continue_trace, keep_if_traced, record_rpc};
 use anabranch_types::RequestId;
 use http::header::CONTENT_TYPE;
 use http::request::Parts;
@@ -71,6 +71,10 @@ const REFLECT_ALPHA: &str = "grpc.reflection.v1alpha.ServerReflection/ServerRefl
 const PUT_RECORD: &str = "anabranch.v1.Records/PutRecord";
 const PUT_RECORDS: &str = "anabranch.v1.Records/PutRecords";
 const PRODUCE: &str = "anabranch.v1.Records/Produce";
+/// The methods that a worker calls by itself, for as long as it runs.
+const RENEW: &str = "anabranch.v1.ConsumerGroups/Renew";
+const CHECKPOINT: &str = "anabranch.v1.ConsumerGroups/Checkpoint";
+const UNKNOWN_METHOD: &str = "unknown";
 /// The size limit of a health request, which holds only a service name.
 const HEALTH_BYTES_MAX: usize = 1 << 10;
 /// The size limit of a reflection request, which is the default of gRPC.
@@ -232,7 +236,9 @@ impl Http2Protocol for GrpcApi {
             let span = DeferredSpan::new(
                 move || info_span!("grpc_request", request_id = %uuid, method, { SPAN_KIND } = Empty),
             );
-            continue_trace(span.span(), request.headers());
+            continue_trace(span.span(), request.headers(), traffic_of(method));
+            let known_method = || (method != UNKNOWN_METHOD).then(|| method.to_owned());
+            record_rpc(span.span(), RpcSystem::Grpc, known_method, connection.origin.address);
             observation.span = keep_if_traced(|| span.span().clone());
             let bytes = if matches!(method, REFLECT | REFLECT_ALPHA) {
                 // An unauthenticated caller may share its connection with authenticated ones, so eviction ends only
@@ -357,7 +363,15 @@ fn service_of(parts: &Parts) -> &'static str {
 /// The `method` label for a path.
 fn method_of(path: &str) -> &'static str {
     let name = path.strip_prefix('/').unwrap_or(path);
-    METHODS.iter().chain(STANDARD_METHODS).find(|method| **method == name).copied().unwrap_or("unknown")
+    METHODS.iter().chain(STANDARD_METHODS).find(|method| **method == name).copied().unwrap_or(UNKNOWN_METHOD)
+}
+
+fn traffic_of(method: &str) -> Traffic {
+    if matches!(method, RENEW | CHECKPOINT | UNKNOWN_METHOD) || STANDARD_METHODS.contains(&method) {
+        Traffic::Routine
+    } else {
+        Traffic::Application
+    }
 }
 
 fn infallible(result: Result<Response<Body>, Infallible>) -> Response<Body> {

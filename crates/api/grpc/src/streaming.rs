@@ -6,7 +6,7 @@ use crate::call::Call;
 use crate::errors::CallError;
 use anabranch_api::expired_token;
 use anabranch_runtime::{Holder, OnFailure, Pool, PoolUnit, Pools, Share};
-use anabranch_telemetry::keep_if_traced;
+use anabranch_telemetry::{keep_if_traced, trace_only_first_reads};
 use futures::stream::{self, BoxStream, StreamExt};
 use std::future::Future;
 use tokio::sync::{mpsc, oneshot};
@@ -99,6 +99,21 @@ where
         let _is_received = end.send(result);
     });
     Response::new(response_stream(waiting, ended))
+}
+
+/// [`open`] for a call that sends records. It may read for days, so its trace shows only the beginning.
+pub(crate) fn open_reader<T, Run>(
+    call: &Call,
+    permit: Permit,
+    name: &'static str,
+    run: impl FnOnce(mpsc::Sender<T>) -> Run,
+) -> Response<ResponseStream<T>>
+where
+    T: Send + 'static,
+    Run: Future<Output = Result<(), Status>> + Send + 'static,
+{
+    trace_only_first_reads();
+    open(call, permit, name, run)
 }
 
 /// Yields the messages and then the status. A task that ends without a status was aborted by a drain.

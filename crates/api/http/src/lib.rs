@@ -41,6 +41,7 @@ pub mod testing;
 mod tests;
 mod text;
 mod tls;
+mod trace;
 mod unauthenticated;
 mod writer_id;
 

@@ -11,12 +11,12 @@ use crate::server::HttpServer;
 use crate::service::{Call, OperationInfo, RETRY_AFTER, Rejection, Reply, Service, transfer_grace};
 use crate::sigv4::{BodyHash, Claim, Signer};
 use crate::unauthenticated::head_bytes;
-use crate::{backend, cors, dates, missing_service};
+use crate::{backend, cors, dates, missing_service, trace};
 use anabranch_api::{ApiError, ErrorCode, Numbering, Principal, RequestContext};
 use anabranch_runtime::{Charge, DeferredSpan, Env, Holder};
 use anabranch_telemetry::GaugeGuard;
 use anabranch_telemetry::fields::SPAN_KIND;
-use anabranch_telemetry::{continue_trace, keep_if_traced, record_failure};
+use anabranch_telemetry::{continue_trace, keep_if_traced, record_response};
 use anabranch_types::{Region, RequestId};
 use bytes::Bytes;
 use http::header::{CONNECTION, DATE, EXPECT, ORIGIN};
@@ -77,7 +77,10 @@ impl HttpServer {
         let span = DeferredSpan::new(
             move || info_span!("aws_request", %request_id, operation = operation.name, { SPAN_KIND } = Empty),
         );
-        continue_trace(span.span(), &head.headers);
+        continue_trace(span.span(), &head.headers, trace::traffic(service, operation));
+        if operation != OperationInfo::UNKNOWN {
+            trace::name_span(span.span(), service, operation, connection.origin.address);
+        }
 
         let exchange = Exchange { service, head, connection, request_id: RequestId(request_id.as_u128()), operation };
         let mut response = span.instrument(self.respond(&exchange, body)).await;
@@ -120,12 +123,17 @@ impl HttpServer {
         let (reply, progress) = self.read_and_call(exchange, body).await;
         let elapsed = self.env.clock.monotonic().saturating_sub(started);
 
-        let operation = reply.operation.unwrap_or(exchange.operation).name;
-        metrics::requests(operation, reply.code).increment(1);
-        metrics::request_seconds(operation).record(elapsed);
-        if !reply.status.is_success() {
-            record_failure(&keep_if_traced(Span::current), reply.code);
+        let operation = reply.operation.unwrap_or(exchange.operation);
+        metrics::requests(operation.name, reply.code).increment(1);
+        metrics::request_seconds(operation.name).record(elapsed);
+
+        let span = keep_if_traced(Span::current);
+        // Some protocols name the operation only in the body.
+        if exchange.operation == OperationInfo::UNKNOWN {
+            trace::name_span(&span, exchange.service, operation, connection.origin.address);
         }
+        record_response(&span, reply.code, reply.status.is_server_error());
+
         let body_bytes = if let BodyProgress::Complete { bytes } = progress { Some(bytes) } else { None };
         debug!(code = reply.code, body_bytes, elapsed_us = elapsed.as_micros() as u64, "request completed");
 

@@ -6,9 +6,11 @@
 //! A request never waits for a collector or for the reader of stderr. This crate renders metrics but does not serve
 //! them. Start with [`init`].
 
+mod conventions;
 mod declare;
 mod deferred_spans;
 mod escaping;
+mod exporter;
 mod false_alarms;
 pub mod fields;
 mod log_filter;
@@ -18,12 +20,17 @@ mod options;
 mod otlp_endpoint;
 mod panics;
 mod process;
+mod propagators;
 mod rate_limit;
 mod sampler;
 mod trace_context;
+mod trace_ids;
 mod trace_settings;
 mod traces;
+mod variables;
+mod write_traces;
 
+pub use conventions::{OTHER, RpcSystem, record_failure, record_response, record_rpc, record_stream};
 pub use declare::GaugeGuard;
 pub use deferred_spans::EnterSpans;
 pub use log_filter::{InvalidLogFilter, LogFilter};
@@ -31,7 +38,10 @@ pub use logs::{end_logs, stderr_is_writable};
 pub use metrics::{BYTES_BUCKETS, COUNT_BUCKETS, Metrics, SECONDS_BUCKETS, describe as describe_metrics};
 pub use options::{LogFormat, TelemetryOptions, UnknownLogFormat};
 pub use otlp_endpoint::{InvalidOtlpEndpoint, OtlpEndpoint};
-pub use trace_context::{carries_trace, continue_trace, is_in_trace, keep_if_traced, propagate_trace, record_failure};
+pub use trace_context::{
+    Traffic, carries_trace, continue_trace, is_in_trace, keep_if_traced, propagate_trace, trace_only_first_reads,
+};
+pub use write_traces::{WriteTrace, WriteTraces};
 
 use logs::LogWriter;
 use std::time::Duration;
@@ -39,6 +49,7 @@ use trace_settings::TraceSettings;
 use tracing_subscriber::Registry;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
+use variables::Variables;
 
 /// How long the process waits on exit for its last spans to reach the collector.
 pub const FLUSH_DEADLINE: Duration = Duration::from_secs(2);
@@ -92,16 +103,20 @@ impl Drop for Telemetry {
 pub fn init(options: &TelemetryOptions) -> Result<Telemetry, TelemetryError> {
     let (lines, log_writer) = LogWriter::start(std::io::stderr());
     let log_layer = logs::layer::<Registry>(options, lines)?;
-    let mut settings = TraceSettings::resolve(options.otlp_endpoint.as_ref(), |name| std::env::var(name).ok());
-    let start = |endpoint| traces::start(endpoint, settings.certificate.as_deref(), options);
-    let traces = match settings.endpoint.as_ref().map(start).transpose() {
+
+    let lookup = |name: &str| std::env::var_os(name).map(|value| value.to_string_lossy().into_owned());
+    let mut variables = Variables::new(&lookup);
+    let settings = TraceSettings::resolve(options.otlp_endpoint.as_ref(), &mut variables);
+    let mut warnings = variables.warnings;
+    let traces = match settings.map(|settings| traces::start(settings, options, &mut warnings)).transpose() {
         // Only the environment requested traces, which must not keep a node from starting.
         Err(error) if options.otlp_endpoint.is_none() => {
-            settings.warnings.push(error.to_string());
+            warnings.push(error.to_string());
             None
         }
         started => started?,
     };
+
     let registry = tracing_subscriber::registry().with(log_layer);
     // Do not add the trace layer as an `Option`. `None` counts as a layer without a filter, which enables every span.
     let installed = match &traces {
@@ -110,12 +125,13 @@ pub fn init(options: &TelemetryOptions) -> Result<Telemetry, TelemetryError> {
     };
     installed.map_err(|_| TelemetryError::AlreadyStarted)?;
     log_writer.install();
+
     if let Err(error) = rate_limit::RATE_LIMIT.start() {
         tracing::error!(%error, "cannot start a thread, so log lines above the rate limit stay suppressed until exit");
     }
-    settings.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-    if traces.is_some() {
-        trace_context::enable();
+    warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+    if let Some(traces) = &traces {
+        traces.enable();
     }
     let metrics = Metrics::install().ok_or(TelemetryError::AlreadyStarted)?;
     panics::log_panics();

@@ -5,6 +5,7 @@
 use crate::deferred_spans::{EnterSpans, WithDeferredSpans};
 use crate::escaping::{EscapedFields, EscapedJson};
 use crate::rate_limit::{self, RATE_LIMIT};
+use crate::trace_ids::WithTraceId;
 use crate::{InvalidLogFilter, LogFormat, TelemetryOptions, false_alarms};
 use parking_lot::Mutex;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -115,10 +116,13 @@ where
     match format {
         LogFormat::Text => {
             let lines = lines.with_ansi(has_colour).fmt_fields(EscapedFields);
-            lines.map_event_format(|format| WithDeferredSpans { format, enter }).boxed()
+            // A line with a trace id is formatted into a buffer, which does not know about colour.
+            let lines = lines.map_event_format(|text| WithDeferredSpans { format: text.with_ansi(has_colour), enter });
+            lines.map_event_format(|text| WithTraceId(text, format)).boxed()
         }
         LogFormat::Json => {
-            lines.json().map_event_format(|format| EscapedJson(WithDeferredSpans { format, enter })).boxed()
+            let lines = lines.json().map_event_format(|json| WithDeferredSpans { format: json, enter });
+            lines.map_event_format(|json| EscapedJson(WithTraceId(json, format))).boxed()
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-/// The address of an OTLP/gRPC collector: `http://HOST[:PORT]`, or `https://…` for TLS with the system's trusted
+/// The address of an OTLP collector: `http://HOST[:PORT]`, or `https://…` for TLS with the system's trusted
 /// certificates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OtlpEndpoint(String);

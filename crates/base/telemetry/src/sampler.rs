@@ -1,19 +1,14 @@
-//! Lets only a request start a trace.
+//! Lets only a request start a trace, and bounds the spans of each request.
 
-use opentelemetry::trace::{Link, SpanKind, TraceContextExt, TraceId, TraceState};
+use crate::trace_context::RequestTrace;
+use opentelemetry::trace::{Link, SpanKind, TraceContextExt, TraceId};
 use opentelemetry::{Context, KeyValue};
-use opentelemetry_sdk::trace::{Config, SamplingDecision, SamplingResult, ShouldSample};
+use opentelemetry_sdk::trace::{Sampler, SamplingDecision, SamplingResult, ShouldSample};
 
-/// Drops the spans of background work, each of which would be a trace of its own. It leaves the others to the sampler
-/// that the `OTEL_` variables select.
+/// Leaves requests to the sampler that the `OTEL_` variables select. Every other span follows its parent, so the spans
+/// of background work are dropped.
 #[derive(Debug, Clone)]
-pub(crate) struct RequestSampler(Box<dyn ShouldSample>);
-
-impl RequestSampler {
-    pub(crate) fn from_environment() -> Self {
-        RequestSampler(Config::default().sampler)
-    }
-}
+pub(crate) struct RequestSampler(pub Sampler);
 
 impl ShouldSample for RequestSampler {
     fn should_sample(
@@ -25,10 +20,17 @@ impl ShouldSample for RequestSampler {
         attributes: &[KeyValue],
         links: &[Link],
     ) -> SamplingResult {
-        // A sampler such as `always_on` would keep the children of a dropped span.
-        if *kind == SpanKind::Server || parent.is_some_and(|parent| parent.span().span_context().is_sampled()) {
+        if *kind == SpanKind::Server {
             return self.0.should_sample(parent, trace, name, kind, attributes, links);
         }
-        SamplingResult { decision: SamplingDecision::Drop, attributes: Vec::new(), trace_state: TraceState::default() }
+
+        let parent = parent.filter(|parent| {
+            parent.span().span_context().is_sampled() && parent.get().is_none_or(RequestTrace::take_span)
+        });
+        SamplingResult {
+            decision: if parent.is_some() { SamplingDecision::RecordAndSample } else { SamplingDecision::Drop },
+            attributes: Vec::new(),
+            trace_state: parent.map(|parent| parent.span().span_context().trace_state().clone()).unwrap_or_default(),
+        }
     }
 }

@@ -1,150 +1,272 @@
-//! Decides from the configuration and the `OTEL_` variables whether and where traces are exported.
+//! Decides from the configuration and the `OTEL_` variables whether, where and how traces are exported.
 //!
 //! A platform may set these variables for every process, so an unusable value causes a warning and never an error.
+//! The SDK would read some of them too, but it neither trims them nor reports mistakes.
 //! Source: OpenTelemetry, "Environment Variable Specification" and "Protocol Exporter".
 
 use crate::OtlpEndpoint;
+use crate::propagators::Propagators;
+use crate::variables::{NUMBER_MAX, Variables};
+use http::{HeaderName, HeaderValue};
+use opentelemetry::KeyValue;
+use opentelemetry_otlp::Compression;
+use opentelemetry_sdk::trace::{BatchConfig, BatchConfigBuilder, Sampler, SpanLimits};
 use std::path::PathBuf;
+use std::time::Duration;
 
-/// The collector if `OTEL_TRACES_EXPORTER=otlp` is the only setting.
-const ENDPOINT_DEFAULT: &str = "http://localhost:4317";
-/// The samplers that the SDK implements, each also with the prefix `parentbased_`.
-const SAMPLERS: [&str; 3] = ["always_on", "always_off", "traceidratio"];
+const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
+const SCHEDULE_DELAY_DEFAULT: Duration = Duration::from_secs(5);
+const BATCH_SPANS_DEFAULT: u32 = 512;
+/// The size of the span queue. Further spans are dropped.
+const QUEUED_SPANS_DEFAULT: u32 = 8_192;
+/// The SDK allocates the whole queue at the start.
+const QUEUED_SPANS_MAX: u32 = 1 << 20;
+const COUNT_LIMIT_DEFAULT: u32 = 128;
+/// The standard variables that concern traces and have no effect here.
+const UNSUPPORTED: [&str; 6] = [
+    "OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT",
+    "OTEL_SPAN_ATTRIBUTE_VALUE_LENGTH_LIMIT",
+    "OTEL_CONFIG_FILE",
+    "OTEL_EXPERIMENTAL_CONFIG_FILE",
+    "OTEL_ENTITIES",
+    "OTEL_LOG_LEVEL",
+];
 
-/// The settings that the SDK does not read by itself.
-#[derive(Debug, Default)]
 pub(crate) struct TraceSettings {
-    /// `None` if traces are off.
-    pub endpoint: Option<OtlpEndpoint>,
-    /// A PEM file with the collector's CAs.
-    pub certificate: Option<PathBuf>,
-    /// To be logged once the log has started.
-    pub warnings: Vec<String>,
+    pub collector: Collector,
+    pub sampler: Sampler,
+    pub propagators: Propagators,
+    pub batches: BatchConfig,
+    pub limits: SpanLimits,
+    /// Resource attributes. Of two with the same key, the later one counts.
+    pub resource: Vec<KeyValue>,
 }
 
-/// Reads variables. An empty one counts as not set.
-struct Variables<F>(F);
+pub(crate) struct Collector {
+    /// For HTTP, it includes the path.
+    pub endpoint: OtlpEndpoint,
+    pub protocol: Protocol,
+    /// The longest that one export may take, with its retries.
+    pub timeout: Duration,
+    pub compression: Option<Compression>,
+    /// A PEM file with the collector's CAs, which replace the system's.
+    pub ca_file: Option<PathBuf>,
+    pub identity: Option<ClientIdentity>,
+}
 
-impl<F: Fn(&str) -> Option<String>> Variables<F> {
-    fn get(&self, name: &str) -> Option<String> {
-        self.0(name).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
-    }
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Protocol {
+    Grpc,
+    Http,
+}
 
-    /// The name and value of an exporter setting. The variable for traces precedes the general one.
-    fn exporter(&self, setting: &str) -> Option<(String, String)> {
-        let names = [format!("OTEL_EXPORTER_OTLP_TRACES_{setting}"), format!("OTEL_EXPORTER_OTLP_{setting}")];
-        names.into_iter().find_map(|name| self.get(&name).map(|value| (name, value)))
-    }
-
-    /// The collector that the variables name, if any.
-    fn endpoint(&self, is_requested: bool) -> Result<Option<OtlpEndpoint>, String> {
-        let Some((name, text)) = self.exporter("ENDPOINT") else {
-            return Ok(ENDPOINT_DEFAULT.parse().ok().filter(|_| is_requested));
-        };
-        let is_insecure = self.exporter("INSECURE").is_some_and(|(_, value)| value.eq_ignore_ascii_case("true"));
-        let scheme = match (text.contains("://"), is_insecure) {
-            (true, _) => "",
-            (false, true) => "http://",
-            (false, false) => "https://",
-        };
-        format!("{scheme}{text}").parse().map(Some).map_err(|error| format!("traces are off: {name}: {error}"))
-    }
-
-    /// The SDK samples everything if it cannot use the sampler's variables.
-    fn sampler_warning(&self) -> Option<String> {
-        let sampler = self.get("OTEL_TRACES_SAMPLER")?;
-        let kind = sampler.strip_prefix("parentbased_").unwrap_or(&sampler);
-        if !SAMPLERS.contains(&kind) {
-            return Some(format!("OTEL_TRACES_SAMPLER={sampler:?} is not supported; using parentbased_always_on"));
-        }
-        let ratio = self.get("OTEL_TRACES_SAMPLER_ARG").filter(|_| kind == "traceidratio")?;
-        let is_valid = ratio.parse::<f64>().is_ok_and(|ratio| (0.0..=1.0).contains(&ratio));
-        (!is_valid).then(|| format!("OTEL_TRACES_SAMPLER_ARG={ratio:?} is not a number from 0 to 1"))
-    }
+/// A client certificate and its key, in PEM.
+pub(crate) struct ClientIdentity {
+    pub certificate: Vec<u8>,
+    pub key: Vec<u8>,
 }
 
 impl TraceSettings {
-    /// `configured` precedes the endpoint variables, but `OTEL_SDK_DISABLED` and `OTEL_TRACES_EXPORTER` precede it.
-    pub fn resolve(configured: Option<&OtlpEndpoint>, variable: impl Fn(&str) -> Option<String>) -> Self {
-        let variables = Variables(variable);
-        let exporters = variables.get("OTEL_TRACES_EXPORTER").unwrap_or_default().to_ascii_lowercase();
-        let exporters: Vec<&str> = exporters.split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
-        let is_disabled = variables.get("OTEL_SDK_DISABLED").is_some_and(|value| value.eq_ignore_ascii_case("true"));
-        if is_disabled || exporters.contains(&"none") {
-            return TraceSettings::default();
+    /// Returns `None` if traces are off. `configured` takes precedence over the endpoint variables, but
+    /// `OTEL_SDK_DISABLED` and `OTEL_TRACES_EXPORTER` take precedence over it.
+    pub fn resolve(configured: Option<&OtlpEndpoint>, variables: &mut Variables<'_>) -> Option<Self> {
+        if variables.is_true("OTEL_SDK_DISABLED") {
+            return None;
         }
-        let unsupported = exporters.iter().filter(|name| **name != "otlp");
-        let mut warnings: Vec<String> = unsupported
-            .map(|name| format!("OTEL_TRACES_EXPORTER: {name:?} is not supported; use otlp or none"))
-            .collect();
-        let mut endpoint = configured.cloned().or_else(|| {
-            variables.endpoint(exporters.contains(&"otlp")).map_err(|warning| warnings.push(warning)).ok()?
-        });
-        if endpoint.is_some() {
-            if let Some((name, protocol)) = variables.exporter("PROTOCOL").filter(|(_, protocol)| protocol != "grpc") {
-                // An endpoint from the same variables would be a port for that other protocol.
-                endpoint = configured.cloned();
-                let effect = if endpoint.is_some() { "using grpc" } else { "traces are off until it is grpc" };
-                warnings.push(format!("{name}={protocol:?} is not supported; {effect}"));
+        check_other_signals(variables);
+
+        let exporters = variables.words("OTEL_TRACES_EXPORTER");
+        if exporters.iter().any(|exporter| exporter == "none") {
+            return None;
+        }
+        if exporters.iter().any(|exporter| exporter != "otlp") {
+            variables.warn("OTEL_TRACES_EXPORTER", "names an exporter that is not supported; use otlp or none");
+        }
+
+        let is_requested = exporters.iter().any(|exporter| exporter == "otlp");
+        let destination = destination(configured, is_requested, variables);
+        // A configuration file could have named the collector.
+        for name in UNSUPPORTED.into_iter().filter(|name| destination.is_some() || name.ends_with("CONFIG_FILE")) {
+            if variables.text(name).is_some() {
+                variables.warn(name, "is not supported; ignoring it");
             }
-            warnings.extend(variables.sampler_warning());
         }
-        TraceSettings {
-            endpoint,
-            certificate: variables.exporter("CERTIFICATE").map(|(_, path)| path.into()),
-            warnings,
-        }
+
+        let (endpoint, protocol) = destination?;
+        Some(TraceSettings {
+            collector: collector(endpoint, protocol, variables),
+            sampler: sampler(variables),
+            propagators: propagators(variables),
+            batches: batches(variables),
+            limits: limits(variables),
+            resource: resource(variables),
+        })
     }
+}
+
+fn check_other_signals(variables: &mut Variables<'_>) {
+    if variables.words("OTEL_METRICS_EXPORTER").iter().any(|name| name != "none" && name != "prometheus") {
+        variables.warn("OTEL_METRICS_EXPORTER", "is not supported; scrape /metrics with Prometheus");
+    }
+    if variables.words("OTEL_LOGS_EXPORTER").iter().any(|name| name != "none") {
+        variables.warn("OTEL_LOGS_EXPORTER", "is not supported; logs go to stderr");
+    }
+}
+
+fn destination(
+    configured: Option<&OtlpEndpoint>,
+    is_requested: bool,
+    variables: &mut Variables<'_>,
+) -> Option<(OtlpEndpoint, Protocol)> {
+    let protocol_name = variables.of_exporter("PROTOCOL");
+    let protocol = match variables.word(&protocol_name).as_deref() {
+        None | Some("grpc") => Some(Protocol::Grpc),
+        Some("http/protobuf") => Some(Protocol::Http),
+        Some(_) => None,
+    };
+    if let Some(endpoint) = configured {
+        if protocol != Some(Protocol::Grpc) {
+            variables.warn(&protocol_name, "does not apply to otlp_endpoint; using grpc");
+        }
+        return Some((endpoint.clone(), Protocol::Grpc));
+    }
+
+    let name = variables.of_exporter("ENDPOINT");
+    let address = variables.text(&name);
+    if address.is_none() && !is_requested {
+        return None;
+    }
+    let Some(protocol) = protocol else {
+        variables.warn(&protocol_name, "is not supported; traces are off until it is grpc or http/protobuf");
+        return None;
+    };
+
+    let mut url = match address {
+        Some(address) if address.contains("://") => address,
+        Some(address) if variables.is_true(&variables.of_exporter("INSECURE")) => format!("http://{address}"),
+        Some(address) => format!("https://{address}"),
+        None if protocol == Protocol::Grpc => "http://localhost:4317".to_owned(),
+        None => "http://localhost:4318".to_owned(),
+    };
+    // The general variable is the base for all signals.
+    if protocol == Protocol::Http && name == "OTEL_EXPORTER_OTLP_ENDPOINT" {
+        url = format!("{}/v1/traces", url.strip_suffix('/').unwrap_or(&url));
+    }
+    let endpoint = url.parse().map_err(|error| variables.warnings.push(format!("traces are off: {name}: {error}")));
+    Some((endpoint.ok()?, protocol))
+}
+
+fn collector(endpoint: OtlpEndpoint, protocol: Protocol, variables: &mut Variables<'_>) -> Collector {
+    // The exporter reads the headers itself, and skips the same entries.
+    variables.pairs(&variables.of_exporter("HEADERS"), |name, value| {
+        HeaderName::try_from(name).is_ok() && !value.is_empty() && HeaderValue::try_from(value).is_ok()
+    });
+
+    let compression_name = variables.of_exporter("COMPRESSION");
+    let compression = variables.word(&compression_name);
+    if !matches!(compression.as_deref(), None | Some("none" | "gzip")) {
+        variables.warn(&compression_name, "is not supported; use gzip or none");
+    }
+
+    let timeout = variables.millis(&variables.of_exporter("TIMEOUT")).unwrap_or(TIMEOUT_DEFAULT);
+    let batch_timeout = variables.millis("OTEL_BSP_EXPORT_TIMEOUT").unwrap_or(Duration::MAX);
+    Collector {
+        protocol,
+        timeout: timeout.min(batch_timeout),
+        compression: (compression.as_deref() == Some("gzip")).then_some(Compression::Gzip),
+        ca_file: variables.text(&variables.of_exporter("CERTIFICATE")).map(PathBuf::from),
+        identity: identity(&endpoint, variables),
+        endpoint,
+    }
+}
+
+fn identity(endpoint: &OtlpEndpoint, variables: &mut Variables<'_>) -> Option<ClientIdentity> {
+    let names = ["CLIENT_CERTIFICATE", "CLIENT_KEY"].map(|setting| variables.of_exporter(setting));
+    let first_set = names.iter().find(|name| variables.text(name).is_some())?;
+    if !endpoint.is_encrypted() {
+        variables.warn(first_set, "needs an https:// endpoint; ignoring it");
+        return None;
+    }
+
+    let mut read = |name: &str| {
+        let file = variables.text(name).ok_or_else(|| "must be set too".to_owned());
+        let pem = file.and_then(|path| std::fs::read(path).map_err(|error| format!("cannot be read: {error}")));
+        pem.map_err(|problem| variables.warn(name, format_args!("{problem}; using no client certificate"))).ok()
+    };
+    Some(ClientIdentity { certificate: read(&names[0])?, key: read(&names[1])? })
+}
+
+fn sampler(variables: &mut Variables<'_>) -> Sampler {
+    let default = || Sampler::ParentBased(Box::new(Sampler::AlwaysOn));
+    let name = variables.word("OTEL_TRACES_SAMPLER").unwrap_or_else(|| "parentbased_always_on".to_owned());
+    let root_name = name.strip_prefix("parentbased_");
+    let root = match root_name.unwrap_or(&name) {
+        "always_on" => Sampler::AlwaysOn,
+        "always_off" => Sampler::AlwaysOff,
+        "traceidratio" => Sampler::TraceIdRatioBased(ratio(variables)),
+        _ => {
+            variables.warn("OTEL_TRACES_SAMPLER", "is not supported; using parentbased_always_on");
+            return default();
+        }
+    };
+
+    if variables.text("OTEL_TRACES_SAMPLER_ARG").is_some() && !name.ends_with("traceidratio") {
+        variables.warn("OTEL_TRACES_SAMPLER_ARG", "has no effect; set OTEL_TRACES_SAMPLER=parentbased_traceidratio");
+    }
+    if root_name.is_some() { Sampler::ParentBased(Box::new(root)) } else { root }
+}
+
+fn ratio(variables: &mut Variables<'_>) -> f64 {
+    let Some(text) = variables.text("OTEL_TRACES_SAMPLER_ARG") else { return 1.0 };
+    text.parse().ok().filter(|ratio| (0.0..=1.0).contains(ratio)).unwrap_or_else(|| {
+        variables.warn("OTEL_TRACES_SAMPLER_ARG", "is not a number from 0 to 1; using 1");
+        1.0
+    })
+}
+
+/// `baggage` needs no work, because a node passes a trace only to other nodes.
+fn propagators(variables: &mut Variables<'_>) -> Propagators {
+    let names = variables.words("OTEL_PROPAGATORS");
+    let has = |wanted: &str| names.iter().any(|name| name == wanted);
+    if has("none") {
+        return Propagators::None;
+    }
+
+    if names.iter().any(|name| !matches!(name.as_str(), "tracecontext" | "baggage" | "xray")) {
+        variables.warn("OTEL_PROPAGATORS", "names a propagator that is not supported; use tracecontext, xray or none");
+    } else if !names.is_empty() && !has("tracecontext") {
+        variables.warn("OTEL_PROPAGATORS", "omits tracecontext, but traceparent is still read; add it, or use none");
+    }
+    if has("xray") { Propagators::W3cAndXray } else { Propagators::W3cAndSampledXray }
+}
+
+fn batches(variables: &mut Variables<'_>) -> BatchConfig {
+    let queued = variables.number("OTEL_BSP_MAX_QUEUE_SIZE", 1..=QUEUED_SPANS_MAX).unwrap_or(QUEUED_SPANS_DEFAULT);
+    let batch = variables.number("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", 1..=queued).unwrap_or(BATCH_SPANS_DEFAULT);
+    BatchConfigBuilder::default()
+        .with_max_queue_size(queued as usize)
+        .with_max_export_batch_size(batch as usize)
+        .with_scheduled_delay(variables.millis("OTEL_BSP_SCHEDULE_DELAY").unwrap_or(SCHEDULE_DELAY_DEFAULT))
+        .build()
+}
+
+fn limits(variables: &mut Variables<'_>) -> SpanLimits {
+    let mut limit = |name: &str, default: u32| variables.number(name, 0..=NUMBER_MAX).unwrap_or(default);
+    let attributes = limit("OTEL_ATTRIBUTE_COUNT_LIMIT", COUNT_LIMIT_DEFAULT);
+    SpanLimits {
+        max_attributes_per_span: limit("OTEL_SPAN_ATTRIBUTE_COUNT_LIMIT", attributes),
+        max_attributes_per_event: limit("OTEL_EVENT_ATTRIBUTE_COUNT_LIMIT", attributes),
+        max_attributes_per_link: limit("OTEL_LINK_ATTRIBUTE_COUNT_LIMIT", attributes),
+        max_events_per_span: limit("OTEL_SPAN_EVENT_COUNT_LIMIT", COUNT_LIMIT_DEFAULT),
+        max_links_per_span: limit("OTEL_SPAN_LINK_COUNT_LIMIT", COUNT_LIMIT_DEFAULT),
+    }
+}
+
+fn resource(variables: &mut Variables<'_>) -> Vec<KeyValue> {
+    let listed = variables.pairs("OTEL_RESOURCE_ATTRIBUTES", |name, _| !name.is_empty());
+    let service = variables.text("OTEL_SERVICE_NAME").map(|name| ("service.name".to_owned(), name));
+    listed.into_iter().chain(service).map(|(key, value)| KeyValue::new(key, value)).collect()
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Resolves `NAME=value` pairs, where `*` stands for `OTEL_EXPORTER_OTLP`. Returns the endpoint and the warnings.
-    fn resolve(configured: Option<&str>, variables: &str) -> (Option<String>, String) {
-        let variables = variables.replace('*', "OTEL_EXPORTER_OTLP");
-        let variable = |name: &str| {
-            variables.split(' ').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('=')).map(str::to_owned)
-        };
-        let configured: Option<OtlpEndpoint> = configured.map(|text| text.parse().expect("an endpoint"));
-        let settings = TraceSettings::resolve(configured.as_ref(), variable);
-        (settings.endpoint.map(|endpoint| endpoint.to_string()), settings.warnings.join("; "))
-    }
-
-    #[test]
-    fn the_most_specific_setting_selects_the_collector() {
-        for (configured, variables, expected) in [
-            (None, "", None),
-            (None, "*_ENDPOINT= *_PROTOCOL=http/json", None),
-            (None, "OTEL_TRACES_EXPORTER=otlp", Some(ENDPOINT_DEFAULT)),
-            (None, "*_ENDPOINT=http://a:1 *_PROTOCOL=grpc", Some("http://a:1")),
-            (None, "*_ENDPOINT=http://a:1 *_TRACES_ENDPOINT=http://b:1", Some("http://b:1")),
-            (None, "*_ENDPOINT=http://a:1 *_PROTOCOL=http/json *_TRACES_PROTOCOL=grpc", Some("http://a:1")),
-            (None, "*_ENDPOINT=a:1", Some("https://a:1")),
-            (None, "*_ENDPOINT=a:1 *_INSECURE=true", Some("http://a:1")),
-            (Some("http://c:1"), "*_TRACES_ENDPOINT=http://b:1 OTEL_SDK_DISABLED=false", Some("http://c:1")),
-            (Some("http://c:1"), "OTEL_SDK_DISABLED=TRUE", None),
-            (Some("http://c:1"), "OTEL_TRACES_EXPORTER=none", None),
-        ] {
-            assert_eq!(resolve(configured, variables), (expected.map(str::to_owned), String::new()), "{variables}");
-        }
-    }
-
-    #[test]
-    fn an_unusable_value_is_named_in_a_warning() {
-        let configured = Some("http://c:1");
-        for (configured, variables, value) in [
-            (None, "*_ENDPOINT=ftp://a:1", "ftp://a:1"),
-            (None, "*_ENDPOINT=http://a:4318 *_PROTOCOL=http/protobuf", "http/protobuf"),
-            (configured, "*_TRACES_PROTOCOL=http/json", "http/json"),
-            (configured, "OTEL_TRACES_EXPORTER=otlp,zipkin", "zipkin"),
-            (configured, "OTEL_TRACES_SAMPLER=xray", "xray"),
-            (configured, "OTEL_TRACES_SAMPLER=parentbased_traceidratio OTEL_TRACES_SAMPLER_ARG=10%", "10%"),
-        ] {
-            let (endpoint, warnings) = resolve(configured, variables);
-            assert_eq!(endpoint.as_deref(), configured, "{variables}");
-            assert!(warnings.contains(value), "{variables}: {warnings}");
-        }
-    }
-}
+mod tests;

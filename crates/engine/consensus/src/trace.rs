@@ -8,14 +8,14 @@ use anabranch_types::GroupId;
 use openraft::OptionalSend;
 use openraft::impls::ProgressResponder;
 use openraft::raft::responder::Responder;
-use tracing::{Span, debug_span};
+use tracing::{Span, info_span};
 
 /// One span in each of several traces. They end when the last clone is dropped. Empty while traces are off.
 #[derive(Debug, Clone, Default)]
 pub struct Spans(Vec<Span>);
 
 impl Spans {
-    /// The current span, if it is in a trace.
+    /// The current span, if it is in a sampled trace.
     pub fn current() -> Self {
         if is_in_trace() { Spans(vec![Span::current()]) } else { Spans::default() }
     }
@@ -26,11 +26,11 @@ impl Spans {
     }
 
     pub(crate) fn begin_proposal(&self, group: GroupId, bytes: usize) -> Self {
-        self.children(|caller| debug_span!(parent: caller, "group.propose", %group, bytes))
+        self.children(|caller| info_span!(parent: caller, "group.propose", %group, bytes))
     }
 
     pub(crate) fn begin_sync(&self) -> Self {
-        self.children(|proposal| debug_span!(parent: proposal, "log.sync"))
+        self.children(|proposal| info_span!(parent: proposal, "log.sync"))
     }
 
     /// Sets the end time to now. A majority can commit an entry while the leader's own sync keeps its spans open.
@@ -54,7 +54,7 @@ pub(crate) struct TracingResponder<T: OptionalSend> {
 
 impl<T: OptionalSend> TracingResponder<T> {
     pub(crate) fn new(responder: ProgressResponder<RaftTypes, T>, proposal: Spans) -> Self {
-        let stage = proposal.children(|proposal| debug_span!(parent: proposal, "group.replicate"));
+        let stage = proposal.children(|proposal| info_span!(parent: proposal, "group.replicate"));
         TracingResponder { responder, proposal, stage }
     }
 }
@@ -62,7 +62,7 @@ impl<T: OptionalSend> TracingResponder<T> {
 impl<T: OptionalSend + 'static> Responder<RaftTypes, T> for TracingResponder<T> {
     fn on_commit(&mut self, _: RaftLogId) {
         drop(std::mem::take(&mut self.stage));
-        self.stage = self.proposal.children(|proposal| debug_span!(parent: proposal, "group.apply"));
+        self.stage = self.proposal.children(|proposal| info_span!(parent: proposal, "group.apply"));
     }
 
     fn on_complete(self, result: T) {

@@ -143,6 +143,16 @@ impl Found<'_> {
         }
     }
 
+    /// The stream that the resource is or belongs to.
+    pub fn stream_name(&self) -> Option<&StreamName> {
+        match self {
+            Found::Stream { name, .. } => Some(name),
+            Found::Consumer { arn, .. } => Some(&arn.stream.name),
+            Found::Attachment { found, .. } => found.map(|(map, _)| &map.stream.name),
+            Found::Account | Found::Table { .. } | Found::Other(_) => None,
+        }
+    }
+
     /// Whether the view has everything that policy evaluation needs.
     pub fn is_known(&self) -> bool {
         match self {

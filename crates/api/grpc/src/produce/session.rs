@@ -17,6 +17,7 @@ use anabranch_http::{Outage, transfer_grace};
 use anabranch_proto::latest::produce_request::Step;
 use anabranch_proto::latest::{ProduceBatch, ProduceOpen, ProduceRequest, ProduceResponse};
 use anabranch_runtime::Charge;
+use anabranch_telemetry::WriteTraces;
 use anabranch_types::limits::RECORD_BYTES_MAX;
 use anabranch_types::{GroupId, Monotonic, RecordDistribution, StreamUid};
 use futures::future::{BoxFuture, FutureExt};
@@ -66,6 +67,7 @@ pub(crate) async fn run(
         batches: Batches::default(),
         last_record: None,
         in_flight: FuturesUnordered::new(),
+        traces: WriteTraces::default(),
         is_reading: true,
         revoked,
         outage: Outage::default(),
@@ -160,6 +162,7 @@ struct Session {
     /// The last record's number.
     last_record: Option<u64>,
     in_flight: FuturesUnordered<BoxFuture<'static, Settled>>,
+    traces: WriteTraces,
     /// Whether the client's messages are still processed.
     is_reading: bool,
     /// The charge for unacknowledged failures.
@@ -370,9 +373,10 @@ impl Session {
             }
 
             let service = Arc::clone(&self.call.service);
+            let trace = self.traces.begin(self.stream.stream_name());
             self.in_flight.push(
                 async move {
-                    let call = service.put_records(&context, request);
+                    let call = trace.run(|| service.put_records(&context, request));
                     let limit = timeout + transfer_grace("PutRecords") + DEADLINE_GRACE;
                     let outcome = match tokio::time::timeout(limit, call).await {
                         Ok(outcome) => outcome.map(|outcomes| outcomes.results),

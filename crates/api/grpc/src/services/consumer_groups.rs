@@ -73,7 +73,7 @@ pub(super) async fn consume(call: &Call, request: Request<ConsumeRequest>) -> St
     let events = join(call, request).await.map_err(|error| error.to_status())?;
     call.bytes.release_all();
     let run = |messages| send_events(call.clone(), group, reports_start, events, messages);
-    Ok(streaming::open(call, permit, "grpc_consume", run))
+    Ok(streaming::open_reader(call, permit, "grpc_consume", run))
 }
 
 pub(super) async fn checkpoint(call: &Call, request: CheckpointRequest) -> Result<CheckpointResponse, CallError> {

@@ -111,6 +111,6 @@ pub(super) async fn follow(call: &Call, request: Request<FollowRequest>) -> Stre
     let cursor = follow::locate(call, request).await.map_err(|error| error.to_status())?;
     call.bytes.release_all();
     let run = |messages| follow::run(call.clone(), cursor, messages);
-    let messages = streaming::open(call, permit, "grpc_follow", run).into_inner();
+    let messages = streaming::open_reader(call, permit, "grpc_follow", run).into_inner();
     Ok(follow::FollowBody::response(messages, call.bytes.clone()))
 }

@@ -8,6 +8,7 @@ use crate::target::{Found, Target};
 use anabranch_api::audit::Outcome;
 use anabranch_api::{ApiError, ErrorCode, Operation, RequestContext, messages};
 use anabranch_policy::{Denial, Details, Request, Resource, Source, decide};
+use anabranch_telemetry::record_stream;
 use std::sync::Arc;
 
 /// Passes a call to its gateway if policies allow it.
@@ -146,6 +147,9 @@ impl AuthorizedGateway {
             Ok(_) => return None,
             Err(error) => return Some(Err(error)),
         };
+        if let Some(stream) = found.stream_name() {
+            record_stream(stream, None);
+        }
         Some(match found.policy() {
             None if identity.policies.is_none() && context.principal.session.is_none() => Ok(()),
             _ => self.evaluate(context, &format!("kinesis:{operation}"), identity, &found, details),

@@ -5,7 +5,7 @@ use crate::monitoring::record_rejected_put;
 use crate::resolve;
 use crate::target::Target;
 use anabranch_api::{ApiError, Call, ErrorCode, Operation, RequestContext, StreamSelector};
-use tracing::field::Empty;
+use anabranch_telemetry::{record_failure, record_stream};
 use tracing::{Instrument, Span, debug_span};
 
 impl AuthorizedGateway {
@@ -33,11 +33,15 @@ impl AuthorizedGateway {
 }
 
 /// The span of one put. A Produce call has one for each of its writes.
-pub(super) fn span(stream: &StreamSelector, records: usize) -> Span {
-    debug_span!("gateway.put", stream = stream.stream_name().map(display), records, otel.status_description = Empty)
+pub(super) fn span(stream: &StreamSelector, batch_records: Option<usize>) -> Span {
+    if let Some(name) = stream.stream_name() {
+        record_stream(name, batch_records);
+    }
+    let records = batch_records.unwrap_or(1);
+    debug_span!("gateway.put", stream = stream.stream_name().map(display), records)
 }
 
-/// Runs `put` in `span`, which gets the error of the call, or else that of its first failed record.
+/// Runs `put` in `span`, which fails if the server could not store a record. A mistake of the client does not count.
 pub(super) fn traced<'a, T: Send + 'a>(
     span: Span,
     put: impl Future<Output = Result<T, ApiError>> + Send + 'a,
@@ -48,8 +52,13 @@ pub(super) fn traced<'a, T: Send + 'a>(
     }
     Box::pin(async move {
         let result = put.instrument(span.clone()).await;
-        if let Some(error) = result.as_ref().map_or_else(Some, failed_record) {
-            span.record("otel.status_description", error.code.name());
+        let error = match &result {
+            Ok(output) => failed_record(output),
+            Err(error) if error.code == ErrorCode::ProvisionedThroughputExceeded => Some(error),
+            Err(error) => Some(error).filter(|error| error.code.http_status() >= 500),
+        };
+        if let Some(error) = error {
+            record_failure(&span, error.code.name(), error.code.name());
         }
         result
     })

@@ -150,7 +150,7 @@ impl Kinesis for AuthorizedGateway {
     all_operations!(authorized_methods);
 
     fn put_record<'a>(&'a self, context: &'a RequestContext, request: PutRecord) -> Call<'a, PutRecordOutput> {
-        let span = puts::span(&request.stream, 1);
+        let span = puts::span(&request.stream, None);
         let put = async move {
             self.authorize_put(context, Operation::PutRecord, &request.stream).await?;
             self.gateway.put_record(context, request).await
@@ -159,7 +159,7 @@ impl Kinesis for AuthorizedGateway {
     }
 
     fn put_records<'a>(&'a self, context: &'a RequestContext, request: PutRecords) -> Call<'a, PutRecordsOutput> {
-        let span = puts::span(&request.stream, request.entries.len());
+        let span = puts::span(&request.stream, Some(request.entries.len()));
         let put = async move {
             self.authorize_put(context, Operation::PutRecords, &request.stream).await?;
             self.gateway.put_records(context, request).await

@@ -10,7 +10,7 @@ use crate::wire::charged::MessageCharge;
 use crate::wire::codec::{self, Decoded};
 use crate::wire::untyped::{self, AnyMessage, UntypedCodec};
 use anabranch_telemetry::fields::SPAN_KIND;
-use anabranch_telemetry::{is_in_trace, propagate_trace, record_failure};
+use anabranch_telemetry::{OTHER, RpcSystem, is_in_trace, propagate_trace, record_failure, record_rpc};
 use anabranch_types::GroupId;
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -55,16 +55,17 @@ impl RoleCall {
             Ok(reply) => codec::replied(read(reply)),
             Err(failure) => Err(failure.into_node_error(group)),
         };
-        result.inspect_err(|error| record_failure(&span, error))
+        result.inspect_err(|error| record_failure(&span, OTHER, error))
     }
 
     /// Within a trace, the call has its own span, and the other node continues it.
     fn span(&self, lane: &Lane) -> Span {
-        if is_in_trace() {
-            info_span!("peer_call", node = %lane.node, group = %self.group, { SPAN_KIND } = "client")
-        } else {
-            Span::none()
+        if !is_in_trace() {
+            return Span::none();
         }
+        let span = info_span!("peer_call", node = %lane.node, group = %self.group, { SPAN_KIND } = "client");
+        record_rpc(&span, RpcSystem::Grpc, || Some(format!("{}/{}", self.service, self.method)), None);
+        span
     }
 
     fn send(self, lane: &Arc<Lane>) -> BoxFuture<'_, Result<Bytes, CallFailure>> {

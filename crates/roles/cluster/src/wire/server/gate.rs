@@ -19,7 +19,7 @@ use anabranch_proto::peer::v1::storage_puts_server::SERVICE_NAME as PUTS;
 use anabranch_proto::peer::v1::storage_reads_server::SERVICE_NAME as READS;
 use anabranch_proto::timeout;
 use anabranch_telemetry::fields::SPAN_KIND;
-use anabranch_telemetry::{carries_trace, continue_trace, record_failure};
+use anabranch_telemetry::{RpcSystem, Traffic, carries_trace, continue_trace, record_failure, record_rpc};
 use http::{HeaderMap, Request, Response};
 use hyper::body::Incoming;
 use std::convert::Infallible;
@@ -60,12 +60,12 @@ impl PeerServer {
 
         let granted = request.headers().get(timeout::HEADER).and_then(|value| timeout::read(value.to_str().ok()?));
         let within = granted.map_or(self.options.call_max, |granted| granted.min(self.options.transfer_max));
-        let span = span_of(&request);
+        let span = span_of(&request, origin);
         let mut response = match tokio::time::timeout(within, self.dispatch(request).instrument(span.clone())).await {
             Ok(response) => response,
             Err(_) => {
                 let text = format!("the call exceeded its timeout of {within:?}");
-                record_failure(&span, &text);
+                record_failure(&span, "DEADLINE_EXCEEDED", &text);
                 Status::deadline_exceeded(text).into_http()
             }
         };
@@ -164,12 +164,13 @@ impl PeerServer {
 }
 
 /// The span of a call that belongs to a trace. Other calls, such as heartbeats, have none.
-fn span_of(request: &Request<Incoming>) -> Span {
+fn span_of(request: &Request<Incoming>, origin: IpAddr) -> Span {
     if !carries_trace(request.headers()) {
         return Span::none();
     }
     let span = info_span!("peer_request", method = request.uri().path(), { SPAN_KIND } = Empty);
-    continue_trace(&span, request.headers());
+    continue_trace(&span, request.headers(), Traffic::Peer);
+    record_rpc(&span, RpcSystem::Grpc, || Some(request.uri().path().trim_start_matches('/').to_owned()), Some(origin));
     span
 }
 
