@@ -32,6 +32,8 @@ type Client struct {
 	TLSServerName string       // The name to verify. Default: ANABRANCH_TLS_SERVER_NAME, or the endpoint's host.
 	AlwaysSign    bool         // Needed behind a proxy that terminates TLS.
 	Logger        *slog.Logger // Default: slog.Default().
+	// DialOptions apply to every connection, after the library's own. Use them to add instrumentation.
+	DialOptions []grpc.DialOption
 
 	firstTrust *tls.Config
 }
@@ -107,7 +109,7 @@ func (c *Client) open(endpoint string) (*grpc.ClientConn, error) {
 		auth = authenticator{client: c, host: cmp.Or(config.ServerName, c.TLSServerName, target), signs: c.AlwaysSign}
 		transport = credentials.NewTLS(config)
 	}
-	return grpc.NewClient("dns:///"+target,
+	options := []grpc.DialOption{
 		grpc.WithAuthority(auth.host),
 		// Otherwise each connection also waits for the lookup of a TXT record.
 		grpc.WithDisableServiceConfig(),
@@ -116,5 +118,7 @@ func (c *Client) open(endpoint string) (*grpc.ClientConn, error) {
 		// Without keepalive, a call to a frozen node never ends.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}),
 		// A record can have 10 MiB, which is more than gRPC's default limit.
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(16<<20)))
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(16 << 20)),
+	}
+	return grpc.NewClient("dns:///"+target, append(options, c.DialOptions...)...)
 }

@@ -20,6 +20,9 @@ class Inbox:
     def __init__(self, channel: grpc.Channel, request: pb.ConsumeRequest) -> None:
         # The events stay encoded, which gives their size without a copy.
         self._call = channel.unary_stream("/anabranch.v1.ConsumerGroups/Consume")(request.SerializeToString())
+        self._channel = channel
+        # OpenTelemetry's instrumentation returns a plain generator, which ends only with its channel.
+        self.closes_channel = not hasattr(self._call, "cancel")
         self.waiting_since = now()
         self._events: queue.SimpleQueue[tuple[bytes | Exception, float]] = queue.SimpleQueue()
         # Each counter has one writer.
@@ -48,12 +51,18 @@ class Inbox:
 
     def cancel(self) -> None:
         """Any thread or signal handler may call it."""
-        self._call.cancel()
+        if self.closes_channel:
+            self._events.put((Error("CANCELLED", "the worker has cancelled the call", "CANCELLED"), now()))
+        else:
+            self._call.cancel()
 
     def close(self) -> None:
         self._is_closed = True
         self._has_space.set()
-        self.cancel()
+        if self.closes_channel:
+            self._channel.close()
+        else:
+            self._call.cancel()
         self._thread.join()
 
     def _read(self) -> None:
@@ -70,5 +79,9 @@ class Inbox:
                     self.waiting_since = now()
         except grpc.RpcError as error:
             end = error
+        except ValueError:
+            # A generator starts its call only here, when the channel may be closed already.
+            if not self._is_closed:
+                raise
         finally:
             self._events.put((end, now()))

@@ -84,13 +84,18 @@ class Membership:
             inbox.cancel()
 
     def _consume(self, size: BatchSize, max_wait: float) -> Iterator[Delivery | Gap]:
-        with self._link.attempt() as channel, contextlib.closing(Inbox(channel, self._request)) as inbox:
-            self._inbox = inbox
-            try:
-                yield from self._deliver(inbox, Backlog(self._request.max_records, max_wait), size)
-            except grpc.RpcError:
-                if not self.keeper.is_stopping:
-                    raise
+        try:
+            with self._link.attempt() as channel, contextlib.closing(Inbox(channel, self._request)) as inbox:
+                self._inbox = inbox
+                try:
+                    yield from self._deliver(inbox, Backlog(self._request.max_records, max_wait), size)
+                except (grpc.RpcError, Error):
+                    if not self.keeper.is_stopping:
+                        raise
+        finally:
+            # Not earlier, because the link moves to the next endpoint only after a failure of its current channel.
+            if self._inbox and self._inbox.closes_channel:
+                self._link.close()
 
     def _deliver(self, inbox: Inbox, backlog: Backlog, size: BatchSize) -> Iterator[Delivery | Gap]:
         """Takes all events that have arrived before each delivery."""
