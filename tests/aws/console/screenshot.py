@@ -1,4 +1,4 @@
-"""`cargo xtask screenshot`: the README's picture of the console, from a real node under load."""
+"""`cargo xtask screenshot`: the pictures of the console under load and of a trace, from real nodes."""
 
 import subprocess
 import time
@@ -6,8 +6,9 @@ from pathlib import Path
 
 import shop
 from data_commands import Commands
+from jaeger import Jaeger, trace_a_forwarded_put
 
-PICTURE = Path(__file__).resolve().parents[3] / "docs/images/console.png"
+IMAGES = Path(__file__).resolve().parents[3] / "docs/images"
 RESHARDS = [("split", 0), ("split", 2), ("merge", 1), ("split", 0), ("split", 2)]
 # Spreads the reshards over time, and lets the rates settle.
 PAUSE_SECONDS = 15
@@ -24,4 +25,23 @@ def the_shard_map_is_photographed(start_node, new_tab):
         tab.open("streams/orders")
         tab.sees(shop.HOT_KEY)
         tab.page.wait_for_timeout(PAUSE_SECONDS * 1000)
-        tab.page.screenshot(path=PICTURE)
+        tab.page.screenshot(path=IMAGES / "console.png")
+
+
+def a_trace_is_photographed_in_jaeger(browser, tmp_path):
+    with Jaeger() as jaeger:
+        trace_a_forwarded_put(jaeger, tmp_path)
+        [trace] = jaeger.traces("shop")
+        page = browser.new_page(viewport={"width": 1360, "height": 470}, device_scale_factor=1.5, timezone_id="UTC")
+        page.goto(f"{jaeger.ui}/trace/{trace['traceID']}?uiEmbed=v0&uiTimelineHideMinimap=1")
+        page.get_by_text("log.sync").first.wait_for()
+        # The font of these icons is on another host, which the browser cannot resolve.
+        page.add_style_tag(content=".anticon { visibility: hidden }")
+
+        # Widen the column of names.
+        page.locator("[class$='Resizer--dragger']").hover(force=True)
+        page.mouse.down()
+        page.mouse.move(520, 200, steps=5)
+        page.mouse.up()
+        page.mouse.move(0, 0)
+        page.screenshot(path=IMAGES / "trace.png")

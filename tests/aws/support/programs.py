@@ -17,6 +17,8 @@ SEAWEEDFS_VERSION = "4.18"
 ROCKSDB_VERSION = "11.8.1"
 OPENTOFU_VERSION = "1.11.5"
 AWS_PROVIDER_VERSION = "6.46.0"
+JAEGER_VERSION = "1.31.0"
+OPENTELEMETRY_VERSION = "1.45.2"
 # Only ends a hung test.
 SECONDS_MAX = 600
 
@@ -79,6 +81,16 @@ def jq():
     return _find("jq", "jq-1.8.1", "bin", "micromamba", _install_from_conda)
 
 
+def jaeger():
+    return _find("jaeger-all-in-one", f"jaeger-all-in-one-{JAEGER_VERSION}", "bin", "micromamba", _install_from_conda)
+
+
+def opentelemetry():
+    """A folder for `PYTHONPATH` with OpenTelemetry's SDK and instrumentations. Its programs are in `bin`."""
+    folder = f"opentelemetry-{OPENTELEMETRY_VERSION}"
+    return Path(_find("bin/opentelemetry-instrument", folder, ".", sys.executable, _install_opentelemetry)).parents[1]
+
+
 def kinesalite():
     return _find("kinesalite", "kinesalite@3.3.3", "node_modules/.bin", "npm", _install_from_npm)
 
@@ -124,6 +136,12 @@ def _install_moto(prefix):
     """An environment of its own, with only what its server needs for Kinesis and DynamoDB."""
     run(sys.executable, "-m", "venv", prefix)
     run(prefix / "bin/pip", "install", prefix.name.replace("-", "[dynamodb]=="), "flask==3.1.3", "flask-cors==6.0.5")
+
+
+def _install_opentelemetry(prefix):
+    """It uses boto3, grpcio and protobuf of the tests' own environment."""
+    pins = Path(__file__).with_name("opentelemetry-requirements.txt")
+    run(sys.executable, "-m", "pip", "install", "--no-deps", "--target", prefix, "--requirement", pins)
 
 
 def _install_prometheus(prefix):

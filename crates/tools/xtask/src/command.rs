@@ -46,7 +46,7 @@ usage: cargo xtask <command>
     --server PATH       use this server instead of building one
   soak [--minutes M]    upgrade, reshard and kill three nodes with most features on (2 hours); takes --seed and --server
   fuzz [TARGET...]      fuzz the parsers; --minutes M sets the time, --grow keeps inputs that reach new code
-  screenshot            regenerate the README's picture of the web console
+  screenshot            regenerate the pictures of the web console and of a trace
   verify [--quick]      check formatting, lints and project rules; never edits
   fix                   apply the automatic fixes for what verify reports
   layers                check that each crate uses only lower layers (alias: floors)

@@ -195,7 +195,7 @@ fn run_parts(workspace: &Workspace, only: Option<Part>, tier: Tier, skips: &Skip
     }
 }
 
-/// `cargo xtask screenshot`: writes the README's picture of the web console.
+/// `cargo xtask screenshot`: writes the pictures of the web console and of a trace.
 ///
 /// # Errors
 /// When the build or the browser fails.
