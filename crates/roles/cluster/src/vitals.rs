@@ -11,6 +11,10 @@ use std::time::Duration;
 
 /// A round trip is the median of this many probes.
 const ROUND_TRIPS_KEPT: usize = 5;
+/// Almost the shortest time after which TCP resends a lost packet.
+const LATE_AFTER: Duration = Duration::from_millis(190);
+/// A path is unsteady if this many of its last 32 probes were late. With a loss of 10 % in each direction, six are.
+const LATE_PROBES_MAX: u32 = 6;
 /// A survey and the pause after it take less.
 const SUMMARY_VALID: Duration = Duration::from_secs(5);
 
@@ -34,8 +38,9 @@ pub struct NodeCondition {
     pub tier_fault: Option<String>,
     /// `None` for an older version, and for a node that needs no tier.
     pub tier_access: Option<TierAccess>,
-    /// Whether its paths to a healthy majority lose large packets. Those paths then carry only probes, as in a
-    /// partition. Otherwise its small heartbeats would keep it the leader of groups to which it cannot send entries.
+    /// Whether its paths to a healthy majority lose large packets, or work only for the connections that it opens. Those
+    /// paths then carry only probes, as in a partition. Otherwise its heartbeats would keep it the leader of groups that
+    /// it cannot serve.
     pub is_withdrawn: bool,
     /// Further faults, as sentences that name the node and the remedy. Clients without credentials can see them.
     pub faults: Vec<String>,
@@ -159,6 +164,8 @@ struct Probed {
     round_trips: VecDeque<Duration>,
     /// The shortest round trip since the last failure.
     fastest: Option<Duration>,
+    /// One bit for each recent response, set if it took much longer than the fastest.
+    late: u32,
     large_packets: LargePackets,
     /// According to its last response.
     is_withdrawn: bool,
@@ -214,6 +221,7 @@ impl Vitals {
         let was_withdrawn = previous.as_ref().is_some_and(|probed| probed.is_withdrawn);
         let is_withdrawn = probe.as_ref().map_or(was_withdrawn, |probe| probe.vitals.condition.is_withdrawn);
 
+        let mut late = previous.as_ref().map_or(0, |probed| probed.late);
         let continued = previous.filter(|probed| probed.last.is_some() == probe.is_some());
         let since = continued.as_ref().map_or(began, |probed| probed.since);
         let earlier = continued.as_ref().and_then(|probed| probed.fastest);
@@ -223,8 +231,15 @@ impl Vitals {
         if let Some(probe) = &probe {
             round_trips.push_front(probe.round_trip);
             round_trips.truncate(ROUND_TRIPS_KEPT);
+            late = late << 1 | u32::from(earlier.is_some_and(|fastest| probe.round_trip > fastest + LATE_AFTER));
         }
-        peers.insert(node, Probed { last: probe, since, round_trips, fastest, large_packets, is_withdrawn });
+        peers.insert(node, Probed { last: probe, since, round_trips, fastest, late, large_packets, is_withdrawn });
+    }
+
+    /// The nodes that respond, but often late. The median round trip hides a loss of packets.
+    pub fn unsteady_paths(&self) -> Vec<NodeId> {
+        let is_unsteady = |probed: &Probed| probed.last.is_some() && probed.late.count_ones() >= LATE_PROBES_MAX;
+        self.peers.lock().iter().filter(|(_, probed)| is_unsteady(probed)).map(|(node, _)| *node).collect()
     }
 
     pub(crate) fn record_large_packets(&self, node: NodeId, large_packets: LargePackets) {
@@ -242,13 +257,14 @@ impl Vitals {
         })
     }
 
-    /// Whether the path to `node` carries only probes. See [`NodeCondition::is_withdrawn`].
-    pub(crate) fn is_closed(&self, node: NodeId) -> bool {
+    /// Whether the path from `this` node to `node` carries only probes. See [`NodeCondition::is_withdrawn`].
+    pub(crate) fn is_closed(&self, this: NodeId, node: NodeId) -> bool {
         let is_withdrawn = self.own.lock().is_withdrawn;
         let peers = self.peers.lock();
-        peers
-            .get(&node)
-            .is_some_and(|probed| (is_withdrawn || probed.is_withdrawn) && probed.large_packets != LargePackets::Pass)
+        let Some(probed) = peers.get(&node).filter(|probed| is_withdrawn || probed.is_withdrawn) else { return false };
+
+        let way_back = probed.last.as_ref().and_then(|probe| probe.vitals.paths.get(&this));
+        probed.large_packets != LargePackets::Pass || way_back.is_none_or(|path| path.round_trip.is_none())
     }
 
     /// The round trip to the farthest peer that responds, without the delays of busy CPUs.
@@ -292,6 +308,21 @@ mod tests {
         let paths = onward.map(|path| (TARGET, path)).into_iter().collect();
         let vitals = NodeVitals { paths, ..NodeVitals::default() };
         Probe { round_trip: Duration::from_millis(millis), socket: ([127, 0, 0, 1], 1).into(), relay, vitals }
+    }
+
+    #[test]
+    fn a_path_is_unsteady_while_many_recent_probes_were_late_but_not_for_its_distance() {
+        let is_unsteady = |round_trips: &[u64]| {
+            let vitals = Vitals::default();
+            round_trips
+                .iter()
+                .for_each(|millis| vitals.record(TARGET, Monotonic::ZERO, Some(probe(*millis, None, None))));
+            vitals.unsteady_paths() == [TARGET]
+        };
+        assert!(is_unsteady(&[1, 1, 205].repeat(6)));
+        assert!(!is_unsteady(&[1, 1, 205].repeat(5)));
+        assert!(!is_unsteady(&[300, 310, 400].repeat(10)));
+        assert!(!is_unsteady(&[[1, 205].repeat(16), vec![1; 22]].concat()));
     }
 
     #[test]

@@ -55,6 +55,11 @@ impl PeerTransport {
         self.tls.as_ref()?.expiry()
     }
 
+    /// The address that this node advertises.
+    pub(super) fn address(&self) -> &str {
+        &self.options.listens_at
+    }
+
     pub(super) fn dns_fault(&self, now: Monotonic) -> Option<String> {
         self.options.names.fault(now)
     }

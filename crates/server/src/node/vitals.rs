@@ -33,7 +33,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// This module's part of the node's readiness.
 const PART: &str = "network";
 const CUT_OFF: &str = "this node is cut off: it reaches too few nodes. Check the other nodes and the network";
-const WITHDRAWN: &str = "this node's paths to the other nodes lose large packets. Check its MTU and its network";
+const WITHDRAWN: &str = "the other nodes cannot connect to this node, or its paths lose large packets. Check its \
+                         firewall, its advertised address and its MTU";
 /// A node that loses many packets also misses probes, and must not return whenever it lacks the evidence.
 const WITHDRAWAL_MIN: Duration = Duration::from_secs(10);
 
@@ -92,7 +93,10 @@ impl VitalsWatch {
             let tier = self.storage.own_tier();
             let (tier_access, tier_fault) = super::tier::condition(&self.storage, self.this, &map);
             let shortages = pools.observe(&env.pools.report(), &map, now);
-            if diagnosis.should_withdraw() {
+            // A withdrawn node could not announce a new address.
+            let is_announced =
+                map.node(self.this).is_some_and(|node| node.addresses.peer() == self.transport.address());
+            if diagnosis.should_withdraw() || (is_announced && diagnosis.is_unreachable()) {
                 withdrawn_until = now + WITHDRAWAL_MIN;
             }
             let is_withdrawn = now < withdrawn_until;
@@ -101,6 +105,7 @@ impl VitalsWatch {
                 dns_fault: self.transport.dns_fault(now),
                 tier_loss: tier.as_ref().and_then(|tier| tier.earlier_loss()),
                 is_withdrawn,
+                unsteady_paths: self.metadata.vitals().unsteady_paths(),
             };
             let Notices { faults, warnings } = findings.notices(self.this, env.now());
 

@@ -75,9 +75,26 @@ impl<'a> Diagnosis<'a> {
         })
     }
 
+    /// Whether this voter reaches a working majority of the catalog that cannot reach it, as behind a firewall. It would
+    /// keep leading through its own connections, while no other node can pass a call to it.
+    pub fn is_unreachable(&self) -> bool {
+        let Some(catalog) = self.map.group(GroupId::METADATA) else { return false };
+        let path = |from, to| self.nodes.get(&from).and_then(|vitals: &NodeVitals| vitals.paths.get(&to));
+        let misses_this = |node| {
+            self.path_to(node).is_some_and(is_steady)
+                && path(node, self.this).is_some_and(|path| path.is_silent_for(BROKEN_AFTER))
+        };
+
+        let is_voter = self.map.groups().flat_map(Group::members).any(|member| member.node == self.this);
+        is_voter
+            && self.nodes.keys().any(|peer| {
+                let is_on_its_side = |node| node == *peer || path(*peer, node).is_some_and(is_steady);
+                is_on_majority(catalog, |node| is_on_its_side(node) && misses_this(node))
+            })
+    }
+
     /// The paths that need a relay, lose large packets, or are silent between two nodes that this one reaches.
     pub fn broken_paths(&self) -> impl Iterator<Item = (NodeId, NodeId, PeerPath)> {
-        let is_steady = |path: &PeerPath| path.round_trip.is_some() && path.lasted >= BROKEN_AFTER;
         let is_up = move |node| node == self.this || self.path_to(node).is_some_and(is_steady);
         self.paths().filter(move |(from, to, path)| {
             path.relay.is_some()
@@ -173,6 +190,13 @@ impl<'a> Diagnosis<'a> {
                 ),
             );
         }
+        for (node, reports) in &survey.reports {
+            if reports.iter().any(|report| report.refuses_writes) {
+                health
+                    .problems
+                    .push(format!("the disk of node {node} is full or stalled: see docs/operations/disks.md"));
+            }
+        }
         for group in self.map.groups() {
             if is_on_majority(group, |node| survey.report(node, group.id).is_some_and(|report| report.refuses_writes)) {
                 let cause = "most of its disks are full or stalled: see docs/operations/disks.md";
@@ -184,6 +208,10 @@ impl<'a> Diagnosis<'a> {
         health.warnings.extend(self.nodes.values().flat_map(|vitals| vitals.condition.warnings.clone()));
         health
     }
+}
+
+fn is_steady(path: &PeerPath) -> bool {
+    path.round_trip.is_some() && path.lasted >= BROKEN_AFTER
 }
 
 fn loses_large_packets(path: &PeerPath) -> bool {

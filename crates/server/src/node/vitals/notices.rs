@@ -15,6 +15,8 @@ pub(super) struct Findings {
     /// Records in the tier that no read has needed for a minute, and that are still lost.
     pub tier_loss: Option<String>,
     pub is_withdrawn: bool,
+    /// The nodes whose probes are often late.
+    pub unsteady_paths: Vec<NodeId>,
 }
 
 /// One sentence each, with the remedy.
@@ -40,8 +42,13 @@ impl Findings {
         }
 
         if self.is_withdrawn {
-            let remedy = "it returns by itself once large packets pass: see docs/operations/network.md#a-wrong-mtu";
+            let remedy = "it returns by itself once its paths work: see docs/operations/network.md#a-wrong-mtu";
             notices.faults.push(format!("node {node} has withdrawn from the cluster, and {remedy}"));
+        }
+        if !self.unsteady_paths.is_empty() {
+            let others = Vec::from_iter(self.unsteady_paths.iter().map(|other| format!("node {other}"))).join(", ");
+            let remedy = "check for packet loss, and for overloaded CPUs";
+            notices.warnings.push(format!("many probes from node {node} to {others} are late: {remedy}"));
         }
         if let Some(fault) = self.dns_fault {
             notices.warnings.push(format!("DNS is slow or down on node {node}, so check its name servers: {fault}"));

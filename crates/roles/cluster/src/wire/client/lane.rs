@@ -107,13 +107,16 @@ impl Lane {
     /// [`NoLink`] if the node is unknown, the path is closed, or the lane is backing off after a failure.
     pub async fn connection(self: &Arc<Self>) -> Result<Connection, NoLink> {
         if self.is_closed() {
-            return Err(NoLink(format!("the path to node {} loses large packets", self.node)));
+            return Err(NoLink(format!(
+                "the path to node {} is closed, because one of its nodes has withdrawn",
+                self.node
+            )));
         }
         self.connection_for_probes().await
     }
 
     pub fn is_closed(&self) -> bool {
-        self.common.options.vitals.is_closed(self.node)
+        self.common.options.vitals.is_closed(self.common.identification.this.node, self.node)
     }
 
     /// Like [`Lane::connection`], also on a closed path.

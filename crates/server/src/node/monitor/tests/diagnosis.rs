@@ -68,6 +68,20 @@ fn a_node_that_loses_large_packets_withdraws_only_from_a_majority_that_works_wit
 }
 
 #[test]
+fn a_node_is_unreachable_if_a_working_majority_has_missed_it_for_a_while() {
+    let map = catalog(3).shard_map();
+    let silent = path(None, 60);
+    let is_unreachable =
+        |others: &[(u64, u64, PeerPath)]| at(3, &map, &[others, &[(1, 3, silent)]].concat()).is_unreachable();
+
+    assert!(is_unreachable(&[(2, 3, silent)]));
+    assert!(!is_unreachable(&[]), "a relay serves the other path");
+    assert!(!is_unreachable(&[(2, 3, path(None, 5))]));
+    assert!(!is_unreachable(&[(2, 3, silent), (3, 2, path(Some(1), 5))]), "it has just started");
+    assert!(!is_unreachable(&[(2, 3, silent), (1, 2, silent), (2, 1, silent)]), "no other node can lead");
+}
+
+#[test]
 fn every_node_names_the_replicas_that_differ() {
     let survey = survey(&catalog(3), [Some(9); 3]);
     for this in 1..=3 {
