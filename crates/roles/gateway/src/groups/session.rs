@@ -27,6 +27,9 @@ use tokio::sync::Semaphore;
 
 /// How long the leader holds a watch. It bounds how long a deposed leader can delay a new assignment.
 const WATCH_WAIT: Duration = Duration::from_secs(2);
+/// How long a session outlasts its leader. An election takes less. The worker's other connection may be renewing its
+/// leases through a healthy node meanwhile, so nobody else would take its shards.
+const LEADERLESS_MAX: Duration = Duration::from_secs(5);
 /// The pause after a failed watch or read.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// The bytes that all batches of one worker may hold together, unless that leaves a batch less than the minimum.
@@ -113,8 +116,8 @@ fn spawn(gateway: &Gateway, task: impl Future<Output = ()> + Send + 'static) {
     gateway.env.tasks.spawn_until_stopped("consumer_group", OnFailure::ShutDown, task);
 }
 
-/// Forwards each new assignment. Fails once the leader has been unreachable for a whole lease time, since other workers
-/// may own the shards by then.
+/// Forwards each new assignment. Fails once the leader has been unreachable for [`LEADERLESS_MAX`], or for a shorter
+/// lease time, since other workers may own the shards by then.
 async fn watch(shared: Arc<Shared>, worker: WorkerId, mut sender: mpsc::Sender<Message>) {
     let Shared { gateway, context, group, .. } = &*shared;
     let mut known = Vec::new();
@@ -138,7 +141,7 @@ async fn watch(shared: Arc<Shared>, worker: WorkerId, mut sender: mpsc::Sender<M
             Ok(_) => break unexpected_reply(),
             Err(error)
                 if error.code == ErrorCode::ServiceUnavailable
-                    && gateway.env.clock.monotonic() < confirmed_at + lease_time =>
+                    && gateway.env.clock.monotonic() < confirmed_at + lease_time.min(LEADERLESS_MAX) =>
             {
                 gateway.env.sleep(RETRY_PAUSE).await;
             }
