@@ -17,7 +17,9 @@ async fn main() -> Outcome {
     let client = Client::new(ClientConfig::from_env(std::env::var("ANABRANCH_ENDPOINT")?.split(','))?)?;
     let Some(seconds) = arguments.next() else { return put_all(&Producer::new(&client, config)).await };
 
-    config.retry = Retry::For(Duration::from_secs(seconds.parse()?));
+    if seconds != "default" {
+        config.retry = Retry::For(Duration::from_secs(seconds.parse()?));
+    }
     serve(&Producer::new(&client, config)).await
 }
 

@@ -70,9 +70,9 @@ impl Connection {
         let probes = Arc::new(OnceLock::new());
         let lookup = target.lookup.clone();
         let resolved = Some(lookup.addresses().await?);
-        let connecting =
-            endpoint.connect_with_connector(Connector { probes: Arc::downgrade(&probes), lookup, resolved });
-        let connected = tokio::time::timeout(config.connect_timeout, connecting).await;
+        let connect_timeout = config.connect_timeout;
+        let connector = Connector { probes: Arc::downgrade(&probes), lookup, resolved, connect_timeout };
+        let connected = tokio::time::timeout(connect_timeout, endpoint.connect_with_connector(connector)).await;
         let connected = connected.map_err(|_| format!("no response in {:?}", config.connect_timeout))?;
         let channel = connected.map_err(|error| root_cause(&error))?;
         let host = endpoint.uri().authority().map(ToString::to_string).unwrap_or_default();

@@ -111,7 +111,7 @@ pub struct ProducerConfig {
     /// Whether a record may have an empty partition key. It is then never aggregated, and fails unless the stream's
     /// record distribution is `AUTO`. Default: `false`.
     pub optional_keys: bool,
-    /// Default: 30 s.
+    /// Default: 90 s, which outlasts an outage of a minute.
     pub retry: Retry,
     /// Whether to continue in a new stream of the same name after the stream was deleted. Otherwise all later records
     /// fail with [`ErrorKind::NotFound`]. [`Retry::Forever`] implies this. Default: `false`.
@@ -128,7 +128,7 @@ impl ProducerConfig {
             aggregate: false,
             max_aggregate_bytes: 256 << 10,
             optional_keys: false,
-            retry: Retry::For(Duration::from_secs(30)),
+            retry: Retry::For(Duration::from_secs(90)),
             reopen_by_name: false,
         }
     }

@@ -34,6 +34,8 @@ pub(super) struct Connector {
     pub lookup: Lookup,
     /// For the first socket. A channel that reconnects by itself resolves the host again.
     pub resolved: Option<Addresses>,
+    /// A channel that reconnects by itself has no other limit.
+    pub connect_timeout: Duration,
 }
 
 impl Service<Uri> for Connector {
@@ -49,6 +51,7 @@ impl Service<Uri> for Connector {
         let probes = Weak::clone(&self.probes);
         let lookup = self.lookup.clone();
         let resolved = self.resolved.take();
+        let connect_timeout = self.connect_timeout;
         Box::pin(async move {
             let addresses = match resolved {
                 Some(addresses) => addresses,
@@ -57,7 +60,8 @@ impl Service<Uri> for Connector {
             let mut tcp = HttpConnector::new_with_resolver(addresses);
             tcp.enforce_http(false);
             tcp.set_nodelay(true);
-            let stream = tcp.call(uri).await?.into_inner();
+            let connected = timeout(connect_timeout, tcp.call(uri)).await;
+            let stream = connected.map_err(|_| format!("no response in {connect_timeout:?}"))??.into_inner();
             // Otherwise the kernel accepts megabytes at once, and hides their progress. Some sandboxes lack the option.
             #[cfg(target_os = "linux")]
             let _ = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(32 << 10);

@@ -34,6 +34,8 @@ const BUSY_WAIT_DIVISOR: u32 = 5;
 const BUSY_WAIT_MAX: Duration = Duration::from_secs(2);
 /// The longest wait for the last checkpoints before the worker joins again. All its shards wait meanwhile.
 const WIND_DOWN_MAX: Duration = Duration::from_secs(30);
+/// How long a join may stay without a response. A proxy responds to pings even if its node is frozen.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long leaving may take. If it fails, the leases expire.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The listings after which a shard that is missing from them counts as expired.
@@ -110,9 +112,14 @@ impl Group {
 
             let mut request = chunks::request::<latest::ConsumeRequest>(convert(&request));
             request.metadata_mut().insert("anabranch-report-start", tonic::metadata::MetadataValue::from_static("1"));
-            let mut events = connection.latest_groups().consume(request).await?.into_inner();
-            let first = events.message().await?.and_then(|message| convert::<ConsumeResponse>(&message).event);
-            let Some(Event::Heartbeat(first)) = first else {
+            let opening = async {
+                let mut events = connection.latest_groups().consume(request).await?.into_inner();
+                events.message().await.map(|first| (events, first))
+            };
+            let opened = timeout(JOIN_TIMEOUT, opening).await;
+            let (events, first) = opened.map_err(|_| Status::unavailable("the join got no response"))??;
+
+            let Some(Event::Heartbeat(first)) = first.and_then(|first| convert::<ConsumeResponse>(&first).event) else {
                 return Err(Status::unavailable("the server sent no heartbeat"));
             };
             let membership = watch::Sender::new((first.worker, lease_time_of(first.lease_time)));
@@ -249,7 +256,10 @@ impl Session {
                     Err(error) => error,
                 },
             };
-            *call = None;
+            // Renewals have lapsed sooner than the connection would show a frozen node.
+            if let Some(ended) = call.take().filter(|_| group.tenure.lock().has_lapsed()) {
+                group.followers.client.fail_over(&ended.connection);
+            }
             self.leases.drain().for_each(|(_, lease)| lease.lose());
             // A node of 0.2.0 ends the call instead of reporting one shard as unreadable.
             if error.is_key_unavailable() {

@@ -256,6 +256,12 @@ impl<T> Batcher<T> {
         }
     }
 
+    /// The bytes for which the call owes a response. One that has not granted credits yet owes that.
+    pub fn unanswered_bytes(&self) -> Option<usize> {
+        let Credits { bytes, bytes_max, .. } = self.credits;
+        (bytes_max == 0 || !self.rounds.is_empty()).then(|| usize::try_from(bytes_max - bytes).unwrap_or(0))
+    }
+
     /// Later rounds go to a new call, which grants its own credits. Returns the mark for [`Self::awaits_before`].
     pub fn switch_call(&mut self) -> u64 {
         self.credits = Credits::default();

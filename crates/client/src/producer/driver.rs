@@ -13,7 +13,7 @@ use anabranch_proto::latest::produce_request::Step;
 use anabranch_proto::latest::records_client::RecordsClient;
 use anabranch_proto::latest::{AcknowledgeFailure, ProduceOpen, ProduceRequest, ProduceResponse};
 use anabranch_proto::packed_batch;
-use anabranch_runtime::{OsRandom, Random};
+use anabranch_runtime::{OsRandom, Random, transfer_time};
 use anabranch_types::Monotonic;
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -28,6 +28,9 @@ use tonic::Status;
 
 /// How long the server retries a record before it returns the error to us.
 const SERVER_RETRY: Duration = Duration::from_secs(10);
+/// How long a call may owe a response, in addition to the time of its bytes. A proxy responds to pings even if its node
+/// is frozen.
+const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// The requests that wait for the connection. Each holds a record credit, and the server grants 10,000.
 const REQUESTS_MAX: usize = 1 << 20;
 /// The longest sleep. It keeps far deadlines out of the timer.
@@ -84,6 +87,8 @@ struct Driver {
     batcher: Batcher<Waiter>,
     started: Instant,
     call: Option<Call>,
+    /// Since when the call has owed a response.
+    silent_since: Option<Monotonic>,
     moving: Option<Move>,
     listing: Option<BoxFuture<'static, Result<Vec<proto::Shard>, Error>>>,
     /// The pauses before the next call and the next listing. `None` before a first attempt.
@@ -110,6 +115,7 @@ pub(super) fn run(
         config,
         started: Instant::now(),
         call: None,
+        silent_since: None,
         moving: None,
         listing: None,
         call_pauses: None,
@@ -123,7 +129,8 @@ pub(super) fn run(
 async fn drive(mut driver: Driver, metrics: watch::Sender<ProducerMetrics>) {
     let (mut commands, mut is_open) = (Vec::new(), true);
     while is_open || driver.batcher.metrics.records_pending > 0 {
-        let wakes_at = driver.batcher.wakes_at().into_iter().chain(driver.log.due_at()).min();
+        let wakes_at =
+            [driver.batcher.wakes_at(), driver.log.due_at(), driver.gives_up_at()].into_iter().flatten().min();
         let wait = wakes_at.map(|at| at.saturating_sub(driver.now()).min(SLEEP_MAX));
         tokio::select! {
             count = driver.inbox.recv_many(&mut commands, QUEUE_LENGTH), if is_open => {
@@ -138,7 +145,9 @@ async fn drive(mut driver: Driver, metrics: watch::Sender<ProducerMetrics>) {
             Some(shards) = async { Some(driver.listing.as_mut()?.await) } => driver.receive_shards(shards),
             () = sleep(wait.unwrap_or_default()), if wait.is_some() => {}
         }
+        driver.end_silent_call();
         driver.send();
+        driver.watch_silence();
         // The counters first, so that they include every record whose result is known.
         metrics.send_replace(driver.batcher.metrics.clone());
         driver.deliver();
@@ -174,7 +183,23 @@ impl Driver {
         }
     }
 
+    fn watch_silence(&mut self) {
+        let is_waiting = self.call.is_some() && self.batcher.unanswered_bytes().is_some();
+        self.silent_since = is_waiting.then(|| self.silent_since.unwrap_or_else(|| self.now()));
+    }
+
+    fn gives_up_at(&self) -> Option<Monotonic> {
+        Some(self.silent_since? + SILENCE_MAX + transfer_time(self.batcher.unanswered_bytes()?))
+    }
+
+    fn end_silent_call(&mut self) {
+        if self.gives_up_at().is_some_and(|deadline| deadline <= self.now()) {
+            self.receive(Err(Error::new(ErrorKind::UnknownOutcome, "the call got no response")));
+        }
+    }
+
     fn receive(&mut self, response: Result<ProduceResponse, Error>) {
+        self.silent_since = None;
         match response {
             Ok(response) => {
                 if !response.stored.is_empty() || !response.stored_ranges.is_empty() {
@@ -222,6 +247,7 @@ impl Driver {
     /// Handles a response of the second call.
     fn move_on(&mut self, response: Result<ProduceResponse, Error>) {
         let Some(moving) = self.moving.take() else { return };
+        self.silent_since.take_if(|_| response.is_ok());
         match (moving, response) {
             (Move::Next(next), Ok(response)) => {
                 let mark = self.batcher.switch_call();
