@@ -12,6 +12,7 @@ use anyhow::Context;
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
 use http::{HeaderMap, HeaderValue, Response, Uri};
+use hyper::body::Body;
 use rustls::pki_types::ServerName;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -25,7 +26,11 @@ pub(crate) const TOO_LARGE: &str = "response too large";
 const CONNECTION_BUFFER_BYTES: usize = 64 << 10;
 /// Short, because a put on a connection that the server is closing has an unknown outcome.
 const IDLE_TIME: Duration = Duration::from_secs(4);
-const SILENCE_MAX: Duration = Duration::from_secs(30);
+pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(30);
+/// Leaves a frozen node sooner. A node recognises a resent put, so an early retry costs only time.
+const NODE_SILENCE_MAX: Duration = Duration::from_secs(8);
+/// For this long after a timeout, calls to a node get [`SILENCE_MAX`]. A slow call would otherwise never complete.
+const PATIENT_TIME: Duration = Duration::from_secs(10);
 /// The `Date` header has whole seconds, so a smaller difference between the clocks cannot be measured.
 const SKEW_MS_MIN: i64 = 2000;
 /// A node returns this header if the request has it.
@@ -94,6 +99,7 @@ pub struct Endpoint {
     permitted: RefCell<HashSet<String>>,
     urls: Vec<Uri>,
     current: Cell<usize>,
+    timed_out_at: Cell<Option<Instant>>,
     skew_ms: Cell<i64>,
 }
 
@@ -114,6 +120,7 @@ impl Endpoint {
             permitted: RefCell::default(),
             urls,
             current: Cell::new(0),
+            timed_out_at: Cell::new(None),
             skew_ms: Cell::new(0),
             config,
         })
@@ -159,14 +166,14 @@ impl Endpoint {
         body: Bytes,
         invocation: Option<&str>,
     ) -> Result<T, CallError> {
-        let used = self.current.get();
         let (head, body) = self.send(operation, body, invocation).await?.into_parts();
-        let body = read_body(body).await?;
+        let attempt = body.attempt;
+        let body = body.read(self).await?;
         let member = required_member(operation);
         let is_complete = member.is_none_or(|name| body.windows(name.len()).any(|window| window == name));
         let parsed = serde_json::from_slice(if body.is_empty() { &b"{}"[..] } else { &body[..] });
         let Some(response) = parsed.ok().filter(|_| is_complete) else {
-            return Err(self.note_failure(used, CallError::not_of_api(head.status.as_u16(), &body)));
+            return Err(self.note_failure(attempt, CallError::not_of_api(head.status.as_u16(), &body)));
         };
         if member.is_some() {
             self.has_succeeded.set(true);
@@ -181,15 +188,23 @@ impl Endpoint {
         operation: &str,
         body: Bytes,
         invocation: Option<&str>,
-    ) -> Result<Response<Incoming>, CallError> {
-        let used = self.current.get();
+    ) -> Result<Response<ResponseBody>, CallError> {
+        let is_patient = self.timed_out_at.get().is_some_and(|at| at.elapsed() < PATIENT_TIME);
+        let silence_max = if self.is_anabranch.get() && !is_patient { NODE_SILENCE_MAX } else { SILENCE_MAX };
+        let attempt = Attempt { url: self.current.get(), began: Instant::now(), silence_max };
+
         // Boxed, because every shard's task would otherwise reserve its size.
-        Box::pin(self.exchange(operation, body, invocation)).await.map_err(|error| self.note_failure(used, error))
+        let exchange = Box::pin(self.exchange(operation, body, invocation, silence_max));
+        let response = exchange.await.map_err(|error| self.note_failure(attempt, error))?;
+        Ok(response.map(|incoming| ResponseBody { incoming, attempt }))
     }
 
-    fn note_failure(&self, used: usize, mut error: CallError) -> CallError {
+    fn note_failure(&self, attempt: Attempt, mut error: CallError) -> CallError {
         if error.kind == Kind::Unknown {
-            self.current.set(self.current.get().max(used + 1));
+            self.current.set(self.current.get().max(attempt.url + 1));
+            if attempt.began.elapsed() >= attempt.silence_max {
+                self.timed_out_at.set(Some(Instant::now()));
+            }
         } else if error.needs_credentials() {
             self.keys.reject();
             // Only a new process can get other variables.
@@ -211,6 +226,7 @@ impl Endpoint {
         operation: &str,
         body: Bytes,
         invocation: Option<&str>,
+        silence_max: Duration,
     ) -> Result<Response<Incoming>, CallError> {
         let mut request = self.signed(operation, body).await?;
         request.headers_mut().insert(IDENTIFY, HeaderValue::from_static("1"));
@@ -218,13 +234,13 @@ impl Endpoint {
             request.headers_mut().insert("amz-sdk-invocation-id", HeaderValue::try_from(id).expect("it is a hash"));
         }
         let sent = SystemTime::now();
-        let progress = Progress::new(SILENCE_MAX);
+        let progress = Progress::new(silence_max);
         let request = request.map(|body| progress.upload(&[body]));
         let response = progress.limit(self.http.send(request)).await.map_err(CallError::lost)?;
         let (head, body) = response.map_err(CallError::lost)?.into_parts();
         self.has_responded.set(true);
         if !head.status.is_success() {
-            let mut error = CallError::of_response(head.status.as_u16(), &read_body(body).await?);
+            let mut error = CallError::of_response(head.status.as_u16(), &read_body(body, silence_max).await?);
             if self.awaits_permission(operation, &error) {
                 error.kind = Kind::Blocked;
             }
@@ -276,13 +292,39 @@ fn https_client(config: &ClientConfig, proxies: Proxies) -> anyhow::Result<Https
     Ok(HttpsClient::with_proxies(roots, options, proxies))
 }
 
-/// `None` at the end of the body.
-pub(crate) async fn next_chunk(body: &mut Incoming) -> Result<Option<Bytes>, CallError> {
-    anabranch_https::next_chunk(body, Some(SILENCE_MAX)).await.map_err(CallError::lost)
+#[derive(Clone, Copy)]
+struct Attempt {
+    url: usize,
+    began: Instant,
+    silence_max: Duration,
 }
 
-pub(crate) async fn read_body(body: Incoming) -> Result<Bytes, CallError> {
-    anabranch_https::read_body(body, RESPONSE_BYTES_MAX, Some(SILENCE_MAX)).await.map_err(|error| match error {
+/// After a failure of its connection, later calls use the next URL.
+pub(crate) struct ResponseBody {
+    incoming: Incoming,
+    attempt: Attempt,
+}
+
+impl ResponseBody {
+    pub fn length(&self) -> Option<u64> {
+        self.incoming.size_hint().exact()
+    }
+
+    pub async fn read(self, endpoint: &Endpoint) -> Result<Bytes, CallError> {
+        let body = read_body(self.incoming, self.attempt.silence_max).await;
+        body.map_err(|error| endpoint.note_failure(self.attempt, error))
+    }
+
+    /// `None` at the end of the body. A node's subscription has an event every five seconds.
+    pub async fn next_chunk(&mut self, endpoint: &Endpoint) -> Result<Option<Bytes>, CallError> {
+        let silence_max = if endpoint.is_anabranch.get() { 2 * NODE_SILENCE_MAX } else { SILENCE_MAX };
+        let chunk = anabranch_https::next_chunk(&mut self.incoming, Some(silence_max)).await;
+        chunk.map_err(|error| endpoint.note_failure(self.attempt, CallError::lost(error)))
+    }
+}
+
+pub(crate) async fn read_body(body: Incoming, silence_max: Duration) -> Result<Bytes, CallError> {
+    anabranch_https::read_body(body, RESPONSE_BYTES_MAX, Some(silence_max)).await.map_err(|error| match error {
         BodyError::TooLarge(_) => CallError::new(400, TOO_LARGE, "it exceeds 20 MiB"),
         error => CallError::lost(error),
     })

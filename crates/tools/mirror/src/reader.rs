@@ -2,13 +2,12 @@
 
 mod events;
 
-use crate::endpoint::{RESPONSE_BYTES_MAX, TOO_LARGE, read_body};
+use crate::endpoint::{RESPONSE_BYTES_MAX, TOO_LARGE};
 use crate::record::Record;
 use crate::retry::{CallError, IN_USE, Kind, NOT_FOUND, Retry};
 use crate::stream::Stream;
 use bytes::Bytes;
 use events::Subscription;
-use hyper::body::Body;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
@@ -348,8 +347,8 @@ impl<'a> Reader<'a> {
         let (request, read_ms) =
             (json!({"ShardIterator": self.iterator, "Limit": self.limit}), stream.endpoint.now_ms());
         let body = stream.endpoint.send("GetRecords", request.to_string().into(), None).await?.into_body();
-        let mut memory = lane.reserve(body.size_hint().exact().map_or(usize::MAX, |bytes| bytes as usize)).await;
-        let body = read_body(body).await?;
+        let mut memory = lane.reserve(body.length().map_or(usize::MAX, |bytes| bytes as usize)).await;
+        let body = body.read(&stream.endpoint).await?;
         let memory = memory.split(body.len());
         Ok((body, memory, read_ms))
     }

@@ -1,6 +1,6 @@
 //! Signs the requests of one side, and assumes its roles.
 
-use crate::endpoint::{Endpoint, read_body};
+use crate::endpoint::{Endpoint, SILENCE_MAX, read_body};
 use crate::retry::{CallError, NO_CREDENTIALS};
 use anabranch_client::{Client, Credentials};
 use anabranch_https::root_cause;
@@ -35,7 +35,10 @@ impl Endpoint {
             *request.uri_mut() = sts.clone();
             let response = self.http.send(request).await.map_err(|error| root_cause(&error))?;
             let (head, body) = response.into_parts();
-            Ok::<_, String>(Response::from_parts(head, read_body(body).await.map_err(|error| error.to_string())?))
+            Ok::<_, String>(Response::from_parts(
+                head,
+                read_body(body, SILENCE_MAX).await.map_err(|error| error.to_string())?,
+            ))
         };
         if let Err(error) = config.refresh(host(sts), send).await {
             return Err(CallError::new(

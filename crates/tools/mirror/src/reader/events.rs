@@ -1,10 +1,9 @@
 //! Decodes the event stream of SubscribeToShard.
 
 use super::{Fetched, Lane};
-use crate::endpoint::{Endpoint, RESPONSE_BYTES_MAX, next_chunk};
+use crate::endpoint::{Endpoint, RESPONSE_BYTES_MAX, ResponseBody};
 use crate::retry::CallError;
 use bytes::Bytes;
-use hyper::body::Incoming;
 use tokio::sync::SemaphorePermit;
 
 /// The length of the message, the length of its headers, and a checksum.
@@ -13,7 +12,7 @@ const PRELUDE_BYTES: usize = 12;
 const FRESH_AFTER_MS: u64 = 500;
 
 pub(super) struct Subscription<'a> {
-    body: Incoming,
+    body: ResponseBody,
     unread: Bytes,
     /// The part of the next message that has arrived, and the memory for all of it.
     message: Vec<u8>,
@@ -22,7 +21,7 @@ pub(super) struct Subscription<'a> {
 }
 
 impl<'a> Subscription<'a> {
-    pub fn new(body: Incoming, read_ms: u64) -> Self {
+    pub fn new(body: ResponseBody, read_ms: u64) -> Self {
         Subscription { body, unread: Bytes::new(), message: Vec::new(), memory: None, read_ms }
     }
 
@@ -31,7 +30,7 @@ impl<'a> Subscription<'a> {
         let corrupt = || CallError::new(500, "invalid event", "its length or checksum is wrong");
         loop {
             let waiting_ms = endpoint.now_ms();
-            if !self.fill(PRELUDE_BYTES).await? {
+            if !self.fill(endpoint, PRELUDE_BYTES).await? {
                 return Ok(None);
             }
             if endpoint.now_ms() > waiting_ms + FRESH_AFTER_MS {
@@ -44,7 +43,7 @@ impl<'a> Subscription<'a> {
             if self.memory.is_none() {
                 self.memory = Some(lane.reserve(length).await);
             }
-            self.fill(length).await?;
+            self.fill(endpoint, length).await?;
             let message = Bytes::from(std::mem::take(&mut self.message));
             let memory = self.memory.take();
             match decode(&message).ok_or_else(corrupt)? {
@@ -58,12 +57,12 @@ impl<'a> Subscription<'a> {
     }
 
     /// Returns false if the body ends first.
-    async fn fill(&mut self, length: usize) -> Result<bool, CallError> {
+    async fn fill(&mut self, endpoint: &Endpoint, length: usize) -> Result<bool, CallError> {
         let message = &mut self.message;
         message.reserve_exact(length.saturating_sub(message.len()));
         while message.len() < length {
             if self.unread.is_empty() {
-                let Some(chunk) = next_chunk(&mut self.body).await? else { return Ok(false) };
+                let Some(chunk) = self.body.next_chunk(endpoint).await? else { return Ok(false) };
                 self.unread = chunk;
             }
             let count = self.unread.len().min(length - message.len());
