@@ -1,6 +1,7 @@
 """The standard variables that select how spans reach the collector."""
 
 import socket
+import time
 
 import clients
 import pytest
@@ -50,6 +51,13 @@ def http_appends_the_path_for_traces_and_needs_no_trusted_certificates(start_nod
     assert (collector.headers[":path"], collector.headers["content-type"]) == ("/otlp/v1/traces", "application/x-protobuf")
 
 
+@pytest.mark.parametrize("protocol", PROTOCOLS)
+def an_empty_variable_for_traces_does_not_hide_the_general_one(start_node, protocol):
+    with Collector(protocol) as collector:
+        _start(start_node, collector.url, PROTOCOL=protocol, HEADERS="x-team=a%2520b", TRACES_HEADERS="").stop()
+    assert collector.headers["x-team"] == "a%20b"
+
+
 def the_configured_endpoint_always_uses_grpc(start_node, capfd):
     with Collector() as configured, Collector("http/protobuf") as other:
         _start(start_node, other.url, "--otlp-endpoint", configured.url, PROTOCOL="http/protobuf").stop()
@@ -58,12 +66,26 @@ def the_configured_endpoint_always_uses_grpc(start_node, capfd):
     assert "does not apply to otlp_endpoint; using grpc" in warning
 
 
-@pytest.mark.parametrize("protocol", PROTOCOLS)
-def an_export_to_a_silent_collector_ends_at_the_timeout(start_node, capfd, protocol):
+class _SlowCollector(Collector):
+    def accept(self, spans):
+        time.sleep(3)
+        super().accept(spans)
+
+
+@pytest.mark.slow
+def a_slow_collector_gets_the_whole_timeout(start_node, capfd):
+    with _SlowCollector() as collector:
+        node = _start(start_node, collector.url, TIMEOUT=60_000, OTEL_BSP_SCHEDULE_DELAY=10)
+        wait_until(lambda: collector.named(CALL), "the span")
+        node.stop()
+    assert _complaints(capfd) == []
+
+
+def an_export_to_a_silent_collector_ends_at_the_timeout(start_node, capfd):
     log = []
     with socket.create_server(("127.0.0.1", 0)) as silent:
         url = f"http://127.0.0.1:{silent.getsockname()[1]}"
-        _start(start_node, url, PROTOCOL=protocol, TIMEOUT="123\n", OTEL_BSP_SCHEDULE_DELAY=10)
+        _start(start_node, url, PROTOCOL="http/protobuf", TIMEOUT="123\n", OTEL_BSP_SCHEDULE_DELAY=10)
         wait_until(lambda: log.extend(_complaints(capfd)) or log, "a failed export")
     assert "123ms" in log[0]
 

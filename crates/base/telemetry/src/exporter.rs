@@ -1,6 +1,8 @@
 //! Sends batches of spans to the collector, over gRPC or HTTP.
 
 use crate::trace_settings::{ClientIdentity, Collector, Protocol};
+use http::{HeaderName, HeaderValue};
+use opentelemetry_otlp::tonic_types::metadata::MetadataMap;
 use opentelemetry_otlp::tonic_types::transport::{Certificate, ClientTlsConfig, Identity};
 use opentelemetry_otlp::{ExporterBuildError, SpanExporter, WithExportConfig, WithHttpConfig, WithTonicConfig};
 use opentelemetry_sdk::Resource;
@@ -40,8 +42,13 @@ impl Exporter {
 }
 
 fn over_grpc(collector: &Collector, cas: Option<Vec<u8>>) -> Result<SpanExporter, ExporterBuildError> {
-    let mut builder =
-        SpanExporter::builder().with_tonic().with_endpoint(collector.endpoint.as_str()).with_timeout(collector.timeout);
+    let header =
+        |(name, value): &(String, String)| Some((HeaderName::try_from(name).ok()?, HeaderValue::try_from(value).ok()?));
+    let mut builder = SpanExporter::builder()
+        .with_tonic()
+        .with_endpoint(collector.endpoint.as_str())
+        .with_metadata(MetadataMap::from_headers(collector.headers.iter().filter_map(header).collect()))
+        .with_timeout(collector.timeout);
     if let Some(compression) = collector.compression {
         builder = builder.with_compression(compression);
     }
@@ -59,10 +66,13 @@ fn over_grpc(collector: &Collector, cas: Option<Vec<u8>>) -> Result<SpanExporter
 }
 
 fn over_http(collector: &Collector, client: reqwest::Client) -> Result<SpanExporter, ExporterBuildError> {
+    // The builder decodes the values again.
+    let header = |(name, value): &(String, String)| (name.clone(), value.replace('%', "%25"));
     let mut builder = SpanExporter::builder()
         .with_http()
         .with_protocol(opentelemetry_otlp::Protocol::HttpBinary)
         .with_http_client(client)
+        .with_headers(collector.headers.iter().map(header).collect())
         .with_endpoint(collector.endpoint.as_str())
         .with_timeout(collector.timeout);
     if let Some(compression) = collector.compression {

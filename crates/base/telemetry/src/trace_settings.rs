@@ -46,6 +46,8 @@ pub(crate) struct Collector {
     /// For HTTP, it includes the path.
     pub endpoint: OtlpEndpoint,
     pub protocol: Protocol,
+    /// The exporter also reads these itself, but finds none if the variable for traces is set and empty.
+    pub headers: Vec<(String, String)>,
     /// The longest that one export may take, with its retries.
     pub timeout: Duration,
     pub compression: Option<Compression>,
@@ -157,8 +159,7 @@ fn destination(
 }
 
 fn collector(endpoint: OtlpEndpoint, protocol: Protocol, variables: &mut Variables<'_>) -> Collector {
-    // The exporter reads the headers itself, and skips the same entries.
-    variables.pairs(&variables.of_exporter("HEADERS"), |name, value| {
+    let headers = variables.pairs(&variables.of_exporter("HEADERS"), |name, value| {
         HeaderName::try_from(name).is_ok() && !value.is_empty() && HeaderValue::try_from(value).is_ok()
     });
 
@@ -172,6 +173,7 @@ fn collector(endpoint: OtlpEndpoint, protocol: Protocol, variables: &mut Variabl
     let batch_timeout = variables.millis("OTEL_BSP_EXPORT_TIMEOUT").unwrap_or(Duration::MAX);
     Collector {
         protocol,
+        headers,
         timeout: timeout.min(batch_timeout),
         compression: (compression.as_deref() == Some("gzip")).then_some(Compression::Gzip),
         ca_file: variables.text(&variables.of_exporter("CERTIFICATE")).map(PathBuf::from),

@@ -136,7 +136,7 @@ fn is_traced(metadata: &Metadata<'_>, untraced_targets: &[&str]) -> bool {
 mod tests {
     use super::*;
     use crate::fields::SPAN_KIND;
-    use crate::{LogFormat, Traffic, continue_trace, is_in_trace, trace_only_first_reads};
+    use crate::{LogFormat, Traffic, continue_trace, is_in_trace, propagate_trace, trace_only_first_reads};
     use opentelemetry::{Key, Value};
     use opentelemetry_sdk::trace::{InMemorySpanExporter, Sampler, ShouldSample};
     use tracing::field::Empty;
@@ -218,6 +218,21 @@ mod tests {
     fn a_request_exports_a_bounded_number_of_spans() {
         assert_eq!(exported_reads(|| ()), 1_000);
         assert_eq!(exported_reads(trace_only_first_reads), 16);
+    }
+
+    #[test]
+    fn a_request_that_is_not_sampled_is_outside_any_trace() {
+        for (sampler, is_sampled) in [(Sampler::AlwaysOn, true), (Sampler::AlwaysOff, false)] {
+            exported_by(RequestSampler(sampler), || {
+                let request = tracing::info_span!("aws_request", { SPAN_KIND } = Empty);
+                continue_trace(&request, &http::HeaderMap::new(), Traffic::Application);
+                let _request = request.entered();
+
+                let mut forwarded = http::HeaderMap::new();
+                propagate_trace(&mut forwarded);
+                assert_eq!((is_in_trace(), forwarded.contains_key("traceparent")), (is_sampled, is_sampled));
+            });
+        }
     }
 
     #[test]
