@@ -2,6 +2,7 @@
 
 With `RETRY_SECONDS`, a library's driver acts as a web service. Each line is a request, which flushes in a thread of its
 own, and then prints `flushed` or `failed MESSAGE`. At the end of its input, it exits without closing the producer.
+The value `default` leaves the library's retry time as it is.
 """
 
 import json
@@ -18,6 +19,9 @@ PRODUCERS = CORE_PRODUCERS + SERVICES
 
 
 class ProducerProgram(Processes):
+    # One key for the file keeps the order of its lines.
+    agent_keys = "FILE"
+
     def start(self, source=None, retry_seconds=None, wrap=lambda *command: command):
         """`source` is the stream that a mirror copies. `wrap` can put the command into another."""
         self.source = source
@@ -44,7 +48,7 @@ class ProducerProgram(Processes):
             "filePattern": str(self.input),
             "kinesisStream": self.stream.name,
             "initialPosition": "START_OF_FILE",
-            "partitionKeyOption": "FILE",
+            "partitionKeyOption": self.agent_keys,
             "maxBufferAgeMillis": 1000,
         }
         settings = {"kinesis.endpoint": self.stream.endpoints, "checkpointFile": str(self.folder / "state")}

@@ -55,7 +55,7 @@ class _Server(ThreadingHTTPServer):
 
 
 @contextmanager
-def slow_webhook(output, delay_ms, call_ms, fails_at):
+def slow_webhook(output, delay_ms, call_ms, fails_at, host="127.0.0.1"):
     """Yields the URL for a trigger. A batch fails whole."""
 
     class Handler(BaseHTTPRequestHandler):
@@ -69,9 +69,9 @@ def slow_webhook(output, delay_ms, call_ms, fails_at):
                 self.send_response_only(500 if fails_at in lines else 200)
                 self.end_headers()
 
-    with _Server(("127.0.0.1", 0), Handler) as server:
+    with _Server((host, 0), Handler) as server:
         threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
         try:
-            yield f"http://127.0.0.1:{server.server_port}"
+            yield f"http://{host}:{server.server_port}"
         finally:
             server.shutdown()

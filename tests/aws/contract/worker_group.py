@@ -26,8 +26,10 @@ BATCH_RECORDS = 20
 class WorkerGroup(Processes):
     """All handlers append to `output`, which therefore has the order of the processing."""
 
-    def __init__(self, kind, stream, folder):
+    def __init__(self, kind, stream, folder, group=GROUP, webhook_host="127.0.0.1"):
         super().__init__(kind, stream, folder)
+        self.group = group
+        self.webhook_host = webhook_host
         self.output = folder / "processed"
         self.output.touch()
         self.names = (f"worker-{number}" for number in itertools.count(1))
@@ -42,13 +44,13 @@ class WorkerGroup(Processes):
         return start(next(self.names), **{key: value for key, value in settings.items() if value is not None})
 
     def _start_library(self, name, **settings):
-        arguments = [self.stream.name, GROUP, name, *(f"{key}={value}" for key, value in settings.items())]
+        arguments = [self.stream.name, self.group, name, *(f"{key}={value}" for key, value in settings.items())]
         with self.output.open("ab") as output:
             return self.spawn(self.wrap(*driver(self.kind, "worker"), *arguments), stdout=output)
 
     def _command(self, name, lease_seconds):
-        options = [f"--group={GROUP}", f"--worker={name}", *([f"--lease-time={lease_seconds}s"] * bool(lease_seconds))]
-        return self.wrap(binary(), self.kind, self.stream.name, *options)
+        lease = [f"--lease-time={lease_seconds}s"] * bool(lease_seconds)
+        return self.wrap(binary(), self.kind, self.stream.name, f"--group={self.group}", f"--worker={name}", *lease)
 
     def _start_consume(self, name, lease_seconds=None, delay_ms=0, call_ms=0, fails_at=None, max_records=None):
         command = self._command(name, lease_seconds)
@@ -60,7 +62,7 @@ class WorkerGroup(Processes):
             return self.spawn(command, stdout=output)
 
     def _start_trigger(self, name, lease_seconds=None, delay_ms=0, call_ms=0, fails_at=None, max_records=BATCH_RECORDS):
-        url = self.enter_context(slow_webhook(self.output, delay_ms, call_ms, fails_at))
+        url = self.enter_context(slow_webhook(self.output, delay_ms, call_ms, fails_at, self.webhook_host))
         options = [f"--url={url}", f"--batch-size={max_records}", "--timeout=60"]
         return self.spawn([*self._command(name, lease_seconds), *options])
 
@@ -69,7 +71,7 @@ class WorkerGroup(Processes):
         properties = {
             "executableName": f"{sys.executable} -S {DRIVERS / 'processor.py'} {arguments}",
             "streamName": self.stream.name,
-            "applicationName": GROUP,
+            "applicationName": self.group,
             "kinesisEndpoint": self.stream.endpoints,
             "initialPositionInStream": "TRIM_HORIZON",
             "workerId": name,
@@ -85,7 +87,7 @@ class WorkerGroup(Processes):
 
     def describe(self):
         request = grpc_stubs.pb.DescribeConsumerGroupRequest(
-            group={"stream": {"name": self.stream.name}, "name": GROUP}
+            group={"stream": {"name": self.stream.name}, "name": self.group}
         )
         metadata = signature(self.stream.api, "/anabranch.v1.ConsumerGroups/DescribeConsumerGroup")
         return self.stub.DescribeConsumerGroup(request, metadata=metadata, timeout=60)

@@ -29,12 +29,16 @@ class NameServer(contextlib.ExitStack):
 
     A test may change `delay_seconds` at any time, and `None` drops the queries. With `is_first_silent`, resolv.conf
     first lists a server that never responds. `lookups` has the name of each query for an IPv4 address.
+
+    For other network namespaces, it listens at `host`, and gives the names in `addresses` their own ones.
     """
 
-    def __init__(self, folder, delay_seconds=0, is_first_silent=False):
+    def __init__(self, folder, delay_seconds=0, is_first_silent=False, host=None):
         super().__init__()
         self.delay_seconds = delay_seconds
         self.lookups = []
+        self.addresses = {}
+        self._host = host
         self._settings = folder / f"resolv-{random.getrandbits(32):08x}.conf"
         self._is_first_silent = is_first_silent
         self._is_closed = False
@@ -66,7 +70,7 @@ class NameServer(contextlib.ExitStack):
         listener.settimeout(0.1)
         for attempt in range(1, _BIND_ATTEMPTS + 1):
             try:
-                listener.bind((f"127.53.{random.randrange(256)}.{random.randrange(1, 255)}", 53))
+                listener.bind((self._host or f"127.53.{random.randrange(256)}.{random.randrange(1, 255)}", 53))
                 break
             except OSError:
                 if attempt == _BIND_ATTEMPTS:
@@ -79,7 +83,7 @@ class NameServer(contextlib.ExitStack):
                 query, peer = listener.recvfrom(512)
             except TimeoutError:
                 continue
-            name, kind, response = _respond(query)
+            name, kind, response = _respond(query, self.addresses)
             if kind == _TYPE_A:
                 self.lookups.append(name)
             if (delay := self.delay_seconds) is not None:
@@ -88,7 +92,7 @@ class NameServer(contextlib.ExitStack):
                 timer.start()
 
 
-def _respond(query):
+def _respond(query, addresses):
     """Returns the name and type of a query, and its response (RFC 1035, section 4.1)."""
     labels = []
     offset = _HEADER_BYTES
@@ -97,11 +101,13 @@ def _respond(query):
         offset += 1 + length
     [kind] = struct.unpack_from("!H", query, offset + 1)
 
+    name = ".".join(labels)
     has_address = kind == _TYPE_A
     header = query[:2] + struct.pack("!5H", 0x8180, 1, has_address, 0, 0)
     question = query[_HEADER_BYTES : offset + 5]
-    address = struct.pack("!3HIH", 0xC000 | _HEADER_BYTES, _TYPE_A, 1, 0, 4) + socket.inet_aton("127.0.0.1")
-    return ".".join(labels), kind, header + question + (address if has_address else b"")
+    address = struct.pack("!3HIH", 0xC000 | _HEADER_BYTES, _TYPE_A, 1, 0, 4)
+    address += socket.inet_aton(addresses.get(name, "127.0.0.1"))
+    return name, kind, header + question + (address if has_address else b"")
 
 
 def _send(listener, response, peer):

@@ -39,7 +39,7 @@ def flush(producer):
 
 
 def serve(stream, retry_seconds):
-    producer = Producer(stream, retry_timeout=int(retry_seconds))
+    producer = Producer(stream) if retry_seconds == "default" else Producer(stream, retry_timeout=int(retry_seconds))
     for line in sys.stdin.buffer:
         try:
             put(producer, line)

@@ -22,6 +22,8 @@ func main() {
 	run := putAll
 	if len(os.Args) > 2 {
 		run = serve
+	}
+	if len(os.Args) > 2 && os.Args[2] != "default" {
 		options.RetryTimeout, err = time.ParseDuration(os.Args[2] + "s")
 		check(err)
 	}

@@ -4,6 +4,8 @@
 //
 // It prints a line for each record: its partition key, the first word of its data, the worker, and the time of the
 // call. At the end of its input it hands its leases over and exits.
+//
+// With -Dpolling=true it polls. -DproductionLeases=true changes only the timing that the manual names.
 
 import java.nio.charset.StandardCharsets;
 import java.util.Scanner;
@@ -18,6 +20,7 @@ import software.amazon.kinesis.coordinator.Scheduler;
 import software.amazon.kinesis.lifecycle.events.ProcessRecordsInput;
 import software.amazon.kinesis.metrics.NullMetricsFactory;
 import software.amazon.kinesis.processor.SingleStreamTracker;
+import software.amazon.kinesis.retrieval.polling.PollingConfig;
 
 public class CostlyConsumer extends Consumer {
     final String worker;
@@ -43,13 +46,22 @@ public class CostlyConsumer extends Consumer {
         // Without this line, KCL 3 calls the EC2 instance metadata address.
         leases.workerUtilizationAwareAssignmentConfig().disableWorkerMetrics(true);
         // Retrieval keeps its defaults. These settings only assign leases sooner.
-        leases.shardSyncIntervalMillis(2000).leaseAssignmentIntervalMillis(2000L);
-        leases.dynamoDbLockBasedLeaderLeaseDurationInMillis(20_000).dynamoDbLockBasedLeaderHeartbeatPeriodInMillis(3000);
+        if (Boolean.getBoolean("productionLeases")) {
+            leases.leaseAssignmentIntervalMillis(5000L);
+        } else {
+            leases.shardSyncIntervalMillis(2000).leaseAssignmentIntervalMillis(2000L);
+            leases.dynamoDbLockBasedLeaderLeaseDurationInMillis(20_000);
+            leases.dynamoDbLockBasedLeaderHeartbeatPeriodInMillis(3000);
+        }
         var coordinator = configs.coordinatorConfig().parentShardPollIntervalMillis(500);
         var metrics = configs.metricsConfig().metricsFactory(new NullMetricsFactory());
+        var retrieval = configs.retrievalConfig();
+        if (Boolean.getBoolean("polling")) {
+            retrieval.retrievalSpecificConfig(new PollingConfig(args[0], kinesis));
+        }
 
         var scheduler = new Scheduler(configs.checkpointConfig(), coordinator, leases, configs.lifecycleConfig(),
-                metrics, configs.processorConfig(), configs.retrievalConfig());
+                metrics, configs.processorConfig(), retrieval);
         new Thread(scheduler).start();
         new Scanner(System.in).hasNext();
         scheduler.startGracefulShutdown().join();
