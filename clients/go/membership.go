@@ -28,6 +28,7 @@ type membership struct {
 	takesBatches    bool
 	batchSize       batchSize
 	expiryCheckedAt time.Time
+	patience        patience
 }
 
 func (m *membership) stayJoined(ctx context.Context) error {
@@ -85,7 +86,7 @@ func (m *membership) consume(ctx context.Context, conn *grpc.ClientConn) error {
 
 	events := newInbox()
 	leaseTime := m.leaseTime
-	reading.Go(func() { events.read(ctx, call, leaseTime, abort) })
+	reading.Go(func() { events.read(ctx, call, leaseTime, &m.patience, abort) })
 	return m.serve(ctx, events)
 }
 

@@ -24,8 +24,12 @@ const (
 	recordCredits = 10_000
 	byteCredits   = 4 << 20
 	// A short call can have a deadline, reaches added nodes, and ends before a proxy finds it idle.
-	sendingTime  = 20 * time.Second
-	callDeadline = 80 * time.Second
+	sendingTime = 15 * time.Second
+	// A lossy path passes keepalive pings, and so does a proxy whose node is frozen. The deadline then moves the producer.
+	callDeadline = 22 * time.Second
+	// After a call of about that length, the link may be slow instead.
+	slowCallTime    = 20 * time.Second
+	patientDeadline = 80 * time.Second
 )
 
 // produceCall is one Produce call. After a failed record it only collects results, and the next call resends the rest
@@ -82,13 +86,20 @@ func (c *produceCall) run(ctx context.Context, link *link, failures int) error {
 }
 
 func (c *produceCall) exchange(ctx context.Context, conn *grpc.ClientConn) error {
-	ctx, cancel := context.WithTimeout(ctx, callDeadline)
+	deadline := callDeadline
+	if c.lastCallTime > slowCallTime {
+		deadline = patientDeadline
+	}
+	startedAt := time.Now()
+	defer func() { c.lastCallTime = time.Since(startedAt) }()
+	ctx, cancel := context.WithTimeout(ctx, deadline)
 	defer cancel()
+
 	stream, err := pb.NewRecordsClient(conn).Produce(ctx)
 	if err != nil {
 		return err
 	}
-	sending, stopSending := context.WithTimeout(ctx, sendingTime)
+	sending, stopSending := context.WithDeadline(ctx, startedAt.Add(sendingTime))
 	request := &pb.ProduceRequest{Step: &pb.ProduceRequest_Open{Open: proto.CloneOf(c.open)}}
 	var sender sync.WaitGroup
 	sender.Go(func() {

@@ -74,6 +74,8 @@ type Producer struct {
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 	log     failureLog
+	// Only the goroutine that makes the calls uses it.
+	lastCallTime time.Duration
 
 	mutex                    sync.Mutex
 	changed                  sync.Cond

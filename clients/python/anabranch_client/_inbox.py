@@ -84,4 +84,5 @@ class Inbox:
             if not self._is_closed:
                 raise
         finally:
+            self.waiting_since = math.inf
             self._events.put((end, now()))

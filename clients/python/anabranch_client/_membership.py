@@ -22,7 +22,10 @@ from .v1 import consumer_groups_pb2 as pb
 from .v1 import records_pb2, streams_pb2
 from .v1.streams_pb2_grpc import StreamsStub
 
-# A proxy responds to keepalive pings even if its node is frozen.
+# A lossy path passes keepalive pings, and so does a proxy whose node is frozen. A late heartbeat therefore ends the
+# call. If the next call is late as well, the link is slow, and gets a lease time and `_SILENCE_SECONDS`.
+_LATE_HEARTBEAT_SECONDS = 8
+_PATIENT_SECONDS = 15
 _SILENCE_SECONDS = 20
 # A recovery or a delayed join can also end a membership early, but not this often in a row.
 _EVICTIONS_MAX = 3
@@ -41,6 +44,7 @@ class Membership:
         self._inbox: Inbox | None = None
         self._expiry_checked_at = -math.inf
         self._evictions = 0
+        self._patient_until = -math.inf
 
     def stop(self) -> None:
         self.keeper.is_stopping = True
@@ -80,8 +84,14 @@ class Membership:
         self._link.report_retry(error)
 
     def _end_silent_call(self) -> None:
-        if (inbox := self._inbox) and now() - inbox.waiting_since > self.keeper.lease_time + _SILENCE_SECONDS:
+        if not (inbox := self._inbox):
+            return
+        since = inbox.waiting_since
+        is_late = now() - since > self.keeper.lease_time / 3 + _LATE_HEARTBEAT_SECONDS
+        if (is_late and since >= self._patient_until) or now() - since > self.keeper.lease_time + _SILENCE_SECONDS:
             inbox.cancel()
+        if is_late:
+            self._patient_until = now() + _PATIENT_SECONDS
 
     def _consume(self, size: BatchSize, max_wait: float) -> Iterator[Delivery | Gap]:
         try:

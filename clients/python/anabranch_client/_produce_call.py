@@ -17,18 +17,23 @@ BATCH_RECORDS = 1000
 _BATCH_BYTES = 1 << 20
 _FIRST_CREDITS = pb.ProduceCredits(records=10_000, bytes=4 << 20)
 # A short call can have a deadline, reaches added nodes, and ends before a proxy finds it idle.
-_SENDING_SECONDS = 20
-_DEADLINE_SECONDS = 80
+_SENDING_SECONDS = 15
+# A lossy path passes keepalive pings, and so does a proxy whose node is frozen. The deadline then moves the producer.
+_DEADLINE_SECONDS = 22
+# After a call of about that length, the link may be slow instead.
+_SLOW_CALL_SECONDS = 20
+_PATIENT_DEADLINE_SECONDS = 80
 _THROTTLED = {"ProvisionedThroughputExceededException", "KMSThrottlingException"}
 _RETRIED = _THROTTLED | {"InternalFailure", "ServiceUnavailable"}
 
 
 class ProduceCall:
-    def __init__(self, outbox: Outbox, opening: pb.ProduceOpen, linger: float) -> None:
+    def __init__(self, outbox: Outbox, opening: pb.ProduceOpen, linger: float, previous_seconds: float) -> None:
         self._outbox = outbox
         self._opening = opening
         self._linger = linger
         self._sends_until = now() + _SENDING_SECONDS
+        self._timeout = _PATIENT_DEADLINE_SECONDS if previous_seconds > _SLOW_CALL_SECONDS else _DEADLINE_SECONDS
         self._in_flight: dict[int, Pending] = {}
         self._retried: dict[int, Error] = {}
         self._invalid_keys: dict[int, Error] = {}
@@ -64,7 +69,7 @@ class ProduceCall:
 
     def _responses(self, link: Link, channel: grpc.Channel) -> Iterator[pb.ProduceResponse]:
         try:
-            yield from RecordsStub(channel).Produce(self._requests(), timeout=_DEADLINE_SECONDS)
+            yield from RecordsStub(channel).Produce(self._requests(), timeout=self._timeout)
         except RuntimeError as error:
             # Each call starts threads, which fails while the process is at its limit.
             link.abandon()

@@ -197,13 +197,16 @@ class Producer:
 
     def _run(self) -> None:
         failures = 0
+        call_seconds = 0.0
         try:
             while self._wait_for_work():
+                started_at = now()
                 try:
-                    has_failed = ProduceCall(self._outbox, self._opening, self._linger).run(self._link)
+                    has_failed = ProduceCall(self._outbox, self._opening, self._linger, call_seconds).run(self._link)
                 except Error as error:
                     self._reject(error)
                     has_failed = False
+                call_seconds = now() - started_at
                 failures = failures + 1 if has_failed else 0
                 if has_failed and not self._outbox.is_halted:
                     pause(failures)

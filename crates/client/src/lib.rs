@@ -34,6 +34,7 @@ mod follower;
 mod gaps;
 mod kcl;
 mod latest;
+mod patience;
 mod poller;
 mod producer;
 mod read_metrics;

@@ -1,5 +1,6 @@
 """Workers and producers on three nodes: through a rolling restart, and behind the manual's proxies."""
 
+import signal
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -102,4 +103,27 @@ def a_producer_continues_after_a_proxy_has_ended_its_idle_call(three_nodes, prox
     nodes = three_nodes.running()
     producer.wait_for(lambda: not any(node.metric("anabranch_grpc_calls_open") for node in nodes), "the call's end")
     producer.write(50)
+    producer.finish()
+
+
+@each(slow=GRPC_PRODUCERS)
+def a_producer_leaves_a_frozen_node_behind_nginx(three_nodes, new_stream, producer_of, cleanup, tmp_path):
+    stream = new_stream(4, three_nodes.apis())
+    stream.endpoints = cleanup.enter_context(manual_proxy("nginx", three_nodes.apis(), tmp_path))
+    producer = producer_of(stream)
+    producer.write(50)
+    producer.wait_until_stored()
+
+    def serving():
+        nodes = [node for node in three_nodes.running() if node.metric("anabranch_grpc_calls_open")]
+        return len(nodes) == 1 and nodes[0]
+
+    frozen = producer.wait_for(serving, "the node of the Produce call")
+    frozen.signal(signal.SIGSTOP)
+    try:
+        producer.write(50)
+        producer.wait_until_stored()
+    finally:
+        frozen.signal(signal.SIGCONT)
+    three_nodes.wait_settled()
     producer.finish()

@@ -8,6 +8,7 @@ use crate::chunks;
 use crate::client::Pauses;
 use crate::follower::{Followers, KEY_PAUSE};
 use crate::latest::convert;
+use crate::patience::Patience;
 use crate::proto::consume_response::{Event, Granted, Unreadable};
 use crate::proto::{self, ConsumeRequest, ConsumeResponse, LeaveRequest, RenewRequest, Worker};
 use crate::streams::hash_key_range;
@@ -34,6 +35,8 @@ const BUSY_WAIT_DIVISOR: u32 = 5;
 const BUSY_WAIT_MAX: Duration = Duration::from_secs(2);
 /// The longest wait for the last checkpoints before the worker joins again. All its shards wait meanwhile.
 const WIND_DOWN_MAX: Duration = Duration::from_secs(30);
+/// How late a heartbeat may be before the worker tries another node. See [`Patience`].
+const LATE_HEARTBEAT: Duration = Duration::from_secs(8);
 /// How long a join may stay without a response. A proxy responds to pings even if its node is frozen.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long leaving may take. If it fails, the leases expire.
@@ -152,6 +155,7 @@ struct Session {
     /// One task per lease. It ends when the lease does.
     tasks: TaskTracker,
     busy_wait_max: Duration,
+    patience: Patience,
 }
 
 /// Joins the group and starts the worker's task. `stop` carries the grace period of a shutdown.
@@ -182,6 +186,7 @@ pub(super) fn start(
             leases: HashMap::new(),
             tasks: TaskTracker::new(),
             busy_wait_max: Duration::ZERO,
+            patience: Patience::default(),
         };
         Ok(tokio::spawn(session.run(call, stop)))
     })
@@ -301,7 +306,7 @@ impl Session {
 
     async fn distribute(&mut self, call: &mut Call) -> Error {
         loop {
-            let message = call.events.message().await;
+            let message = self.next_message(call).await;
             self.busy_wait_max = call.membership.borrow().1 / BUSY_WAIT_DIVISOR;
             let event =
                 match message.and_then(|message| message.ok_or(Status::unavailable("the server ended the call"))) {
@@ -333,6 +338,19 @@ impl Session {
                 _ => {}
             }
         }
+    }
+
+    async fn next_message(&mut self, call: &mut Call) -> Result<Option<latest::ConsumeResponse>, Status> {
+        let since = Instant::now();
+        let short_limit = call.membership.borrow().1 / 3 + LATE_HEARTBEAT;
+        let message = if self.patience.covers(since) {
+            call.events.message().await
+        } else {
+            let late = |_| Err(Status::unavailable("the node's heartbeat is late"));
+            timeout_at(since + short_limit, call.events.message()).await.unwrap_or_else(late)
+        };
+        self.patience.note_wait(since, short_limit);
+        message
     }
 
     /// Queues records and their gaps, and returns any other event.

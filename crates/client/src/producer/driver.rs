@@ -8,7 +8,8 @@ use super::failures::{FailureLog, Flush, Flushes};
 use super::{ProducerConfig, ProducerMetrics, QUEUE_LENGTH, Retry, Stored, UserRecord};
 use crate::client::Pauses;
 use crate::connection::MESSAGE_BYTES_MAX;
-use crate::{Client, Error, ErrorKind, latest, proto, stream_ref};
+use crate::patience::Patience;
+use crate::{Client, Connection, Error, ErrorKind, latest, proto, stream_ref};
 use anabranch_proto::latest::produce_request::Step;
 use anabranch_proto::latest::records_client::RecordsClient;
 use anabranch_proto::latest::{AcknowledgeFailure, ProduceOpen, ProduceRequest, ProduceResponse};
@@ -23,14 +24,14 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep};
-use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 /// How long the server retries a record before it returns the error to us.
 const SERVER_RETRY: Duration = Duration::from_secs(10);
-/// How long a call may owe a response, in addition to the time of its bytes. A proxy responds to pings even if its node
-/// is frozen.
-const SILENCE_MAX: Duration = Duration::from_secs(30);
+/// How long a call may owe a response before the producer tries another node. It exceeds [`SERVER_RETRY`].
+const SHORT_SILENCE: Duration = Duration::from_secs(13);
+/// The same with [`Patience`], in addition to the time of the call's unconfirmed bytes.
+const LONG_SILENCE: Duration = Duration::from_secs(30);
 /// The requests that wait for the connection. Each holds a record credit, and the server grants 10,000.
 const REQUESTS_MAX: usize = 1 << 20;
 /// The longest sleep. It keeps far deadlines out of the timer.
@@ -54,8 +55,7 @@ struct Call {
     /// Whether the server accepts packed batches. The response with the first credits shows it.
     is_packed: bool,
     responses: Responses,
-    /// The token of its connection, once it has one.
-    replaced: Arc<OnceLock<CancellationToken>>,
+    connection: Arc<OnceLock<Connection>>,
 }
 
 type Responses = BoxStream<'static, Result<ProduceResponse, Error>>;
@@ -88,7 +88,8 @@ struct Driver {
     started: Instant,
     call: Option<Call>,
     /// Since when the call has owed a response.
-    silent_since: Option<Monotonic>,
+    silent_since: Option<Instant>,
+    patience: Patience,
     moving: Option<Move>,
     listing: Option<BoxFuture<'static, Result<Vec<proto::Shard>, Error>>>,
     /// The pauses before the next call and the next listing. `None` before a first attempt.
@@ -116,6 +117,7 @@ pub(super) fn run(
         started: Instant::now(),
         call: None,
         silent_since: None,
+        patience: Patience::default(),
         moving: None,
         listing: None,
         call_pauses: None,
@@ -185,21 +187,34 @@ impl Driver {
 
     fn watch_silence(&mut self) {
         let is_waiting = self.call.is_some() && self.batcher.unanswered_bytes().is_some();
-        self.silent_since = is_waiting.then(|| self.silent_since.unwrap_or_else(|| self.now()));
+        self.silent_since = is_waiting.then(|| self.silent_since.unwrap_or_else(Instant::now));
     }
 
     fn gives_up_at(&self) -> Option<Monotonic> {
-        Some(self.silent_since? + SILENCE_MAX + transfer_time(self.batcher.unanswered_bytes()?))
+        let since = self.silent_since?;
+        let bytes = self.batcher.unanswered_bytes()?;
+        let limit = if self.patience.covers(since) { LONG_SILENCE + transfer_time(bytes) } else { SHORT_SILENCE };
+        Some(Monotonic::ZERO + (since - self.started) + limit)
     }
 
     fn end_silent_call(&mut self) {
-        if self.gives_up_at().is_some_and(|deadline| deadline <= self.now()) {
-            self.receive(Err(Error::new(ErrorKind::UnknownOutcome, "the call got no response")));
+        if self.gives_up_at().is_none_or(|deadline| self.now() < deadline) {
+            return;
+        }
+        if let Some(connection) = self.call.as_ref().and_then(|call| call.connection.get()) {
+            self.client.fail_over(connection);
+        }
+        self.receive(Err(Error::new(ErrorKind::UnknownOutcome, "the call got no response")));
+    }
+
+    fn end_silence(&mut self) {
+        if let Some(since) = self.silent_since.take() {
+            self.patience.note_wait(since, SHORT_SILENCE);
         }
     }
 
     fn receive(&mut self, response: Result<ProduceResponse, Error>) {
-        self.silent_since = None;
+        self.end_silence();
         match response {
             Ok(response) => {
                 if !response.stored.is_empty() || !response.stored_ranges.is_empty() {
@@ -238,16 +253,16 @@ impl Driver {
 
     fn prepare_move(&mut self) {
         if self.moving.is_none()
-            && let Some(replaced) = self.call.as_ref().and_then(|call| call.replaced.get())
+            && let Some(connection) = self.call.as_ref().and_then(|call| call.connection.get())
         {
-            self.moving = Some(Move::Next(self.open(replaced.clone().cancelled_owned().boxed())));
+            let replaced = connection.identity.replaced.clone().cancelled_owned();
+            self.moving = Some(Move::Next(self.open(replaced.boxed())));
         }
     }
 
     /// Handles a response of the second call.
     fn move_on(&mut self, response: Result<ProduceResponse, Error>) {
         let Some(moving) = self.moving.take() else { return };
-        self.silent_since.take_if(|_| response.is_ok());
         match (moving, response) {
             (Move::Next(next), Ok(response)) => {
                 let mark = self.batcher.switch_call();
@@ -257,6 +272,7 @@ impl Driver {
             }
             (Move::Next(_), Err(_)) => self.moving = Some(Move::Next(self.open(sleep(MOVE_PAUSE).boxed()))),
             (previous @ Move::Previous { .. }, Ok(response)) => {
+                self.end_silence();
                 self.has_stored |= !response.stored.is_empty() || !response.stored_ranges.is_empty();
                 // Its credits and its blocked keys end with it.
                 self.batcher.receive(ProduceResponse { credits: None, ..response });
@@ -326,12 +342,12 @@ impl Driver {
     fn open(&self, start: BoxFuture<'static, ()>) -> Call {
         let (requests, mut outbox) = mpsc::channel(REQUESTS_MAX);
         let client = self.client.clone();
-        let replaced = Arc::new(OnceLock::new());
-        let token = Arc::clone(&replaced);
+        let connection = Arc::new(OnceLock::new());
+        let used = Arc::clone(&connection);
         let opening = async move {
             start.await;
             let connection = client.connect().await?;
-            token.get_or_init(|| connection.identity.replaced.clone());
+            used.get_or_init(|| connection.clone());
             let mut records = RecordsClient::new(connection.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
             let opened = records.produce(stream::poll_fn(move |context| outbox.poll_recv(context))).await;
             let opened = opened.map(|response| client.succeeded(&connection, response));
@@ -352,7 +368,7 @@ impl Driver {
             unique_numbers: true,
         };
         requests.try_send(ProduceRequest { step: Some(Step::Open(open)) }).expect("the channel is open and empty");
-        Call { requests, is_packed: false, responses: opening.try_flatten_stream().boxed(), replaced }
+        Call { requests, is_packed: false, responses: opening.try_flatten_stream().boxed(), connection }
     }
 
     fn deliver(&mut self) {
