@@ -1,6 +1,7 @@
 package anabranch
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -92,9 +93,12 @@ func (k *keeper) enter(ctx context.Context, l *lease) (bool, error) {
 		if l.isInHandler {
 			return true, nil
 		}
+		startedAt := time.Now()
 		if err := k.retry(ctx, func(ctx context.Context) error { return k.checkpoint(ctx, l, true) }); err != nil || hasEnded {
 			return false, err
 		}
+		// With many shards these round trips add up. A busy worker confirms all its leases at once instead.
+		k.locked(func() { k.busyTime += time.Since(startedAt) })
 	}
 	return false, ctx.Err()
 }
@@ -173,10 +177,16 @@ func (k *keeper) lose(l *lease) {
 
 // dropLeases stores all progress first.
 func (k *keeper) dropLeases(ctx context.Context) error {
+	results := make(chan error)
 	for _, l := range k.leases {
-		if err := k.checkpoint(ctx, l, false); err != nil {
-			return err
-		}
+		go func() { results <- k.checkpoint(ctx, l, false) }()
+	}
+	var err error
+	for range len(k.leases) {
+		err = cmp.Or(err, <-results)
+	}
+	if err != nil {
+		return err
 	}
 	k.locked(func() { k.leases = map[uint64]*lease{} })
 	return nil

@@ -60,11 +60,14 @@ class Keeper:
         while not lease.has_ended and not self.is_stopping:
             if lease.enter(min(self.lease_time / 3, 5)):
                 return True
+            started_at = now()
             try:
                 self.retry(lambda: self.checkpoint(lease))
             except Error:
                 if not self.is_stopping:
                     raise
+            # With many shards these round trips add up. A busy worker confirms all its leases at once instead.
+            self.busy_seconds += now() - started_at
         return False
 
     def call(self, method: str, request: object, stub: type = ConsumerGroupsStub) -> Any:
@@ -87,9 +90,8 @@ class Keeper:
 
     def drop_leases(self) -> None:
         """Stores all progress first."""
-        for lease in self.leases.values():
-            if lease.is_due():
-                self.checkpoint(lease)
+        with ThreadPoolExecutor(_CONCURRENT_CHECKPOINTS, "anabranch-checkpoint") as pool:
+            self._checkpoint_all(pool, [lease for lease in self.leases.values() if lease.is_due()])
         self.leases = {}
 
     def close(self) -> None:
@@ -134,7 +136,9 @@ class Keeper:
         # The events of a busy worker wait behind records, so only a checkpoint reveals a revoked lease in time.
         is_busy = is_in_long_call or self.busy_seconds > interval / 2
         self.busy_seconds = 0
-        due = [lease for lease in leases if is_busy or lease.is_due()]
+        self._checkpoint_all(pool, [lease for lease in leases if is_busy or lease.is_due()])
+
+    def _checkpoint_all(self, pool: ThreadPoolExecutor, due: list[Lease]) -> None:
         try:
             results = pool.map(self.checkpoint, due)
         except RuntimeError:

@@ -5,6 +5,7 @@ import re
 import pytest
 from driver_programs import LIBRARIES, each
 from numbered_stream import check_once_in_order
+from slow_handlers import distant_node
 from worker_group import BATCH_WORKERS, CORE_WORKERS, GROUP, LEASE_SECONDS, WORKERS
 
 LAG_SECONDS_MAX = 5
@@ -110,3 +111,16 @@ def a_failed_handler_is_reported_with_the_number_that_skips_its_record(new_strea
     group.start()
     group.wait_for(lambda: stream.lines[-1] in group.processed(), "the last record")
     check_once_in_order(group.processed(), stream.lines[:5] + stream.lines[6:])
+
+
+@each(slow=LIBRARIES)
+def a_distant_worker_reaches_each_of_many_quiet_shards_within_the_guarantee(new_stream, workers_of, cleanup):
+    """One round trip after the other, to confirm each lease, would take 40 s."""
+    stream = new_stream(200)
+    stream.endpoints = cleanup.enter_context(distant_node(stream.api, round_trip_ms=200))
+    group = workers_of(stream)
+    group.start()
+    group.wait_for_owners()
+    stream.fill(2_000)
+    group.wait_for_all(seconds=30)
+    group.finish()
