@@ -90,6 +90,9 @@ def a_node_with_a_wrong_mtu_withdraws_leads_nothing_and_returns_after_the_repair
     wait_until(lambda: all(_stores(member, 5_000) for member in others), "puts through the healthy nodes")
     _wait_for_fault(others[0], f"node {faulty.id} has withdrawn")
     assert [_is_ready(member) for member in [faulty, *others]] == [False, True, True]
+    assert "recover" not in operator(faulty).run("health").stdout.decode()
+    report = operator(faulty).run("health", "--endpoint", f"{faulty.api},{others[0].api}").stdout.decode()
+    assert f"node {faulty.id} has withdrawn" in report and "is cut off" not in report
     assert all(_stores(member, 5_000) for _ in range(50) for member in others)
 
     network.pass_large()

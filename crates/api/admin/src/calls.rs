@@ -211,3 +211,18 @@ pub struct ClusterHealth {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
+
+/// Older nodes report this only as text, so the words must not change.
+const CUT_OFF: &str = "is cut off from the catalog's majority";
+
+impl ClusterHealth {
+    /// Marks the report as the view of a node that reaches too few others.
+    pub fn report_cut_off(&mut self, node: u64) {
+        let caveat = "the rest is only its own view, so query the other nodes too";
+        self.problems.insert(0, format!("node {node} {CUT_OFF}, or that majority is down: {caveat}"));
+    }
+
+    pub fn is_from_cut_off_node(&self) -> bool {
+        self.problems.first().is_some_and(|problem| problem.contains(CUT_OFF))
+    }
+}

@@ -82,7 +82,8 @@ pub struct GrpcTimeouts {
     pub produce_record_max: Duration,
     /// The time that Produce gets to finish its pending records once the node drains.
     pub produce_drain: Duration,
-    /// How long a Follow read waits at the tip on the leader. It must be below the timeout of peer calls (30 s).
+    /// How long a Follow read waits at the tip on the leader. A node that is cut off ends the call within about twice this
+    /// and the read timeout, which must stay below the 30 s of I16.
     pub follow_wait: Duration,
 }
 
@@ -93,7 +94,7 @@ impl Default for GrpcTimeouts {
             produce_record: Duration::from_secs(30),
             produce_record_max: Duration::from_secs(300),
             produce_drain: Duration::from_secs(5),
-            follow_wait: Duration::from_secs(15),
+            follow_wait: Duration::from_secs(8),
         }
     }
 }

@@ -179,17 +179,16 @@ impl<'a> Diagnosis<'a> {
     /// The health according to `survey`, with these faults added. It can name users.
     pub fn health(&self, survey: &Survey) -> ClusterHealth {
         let mut health = ClusterHealth { slow: self.slow(), ..survey.health() };
+        // Its probes show that the others have a majority, so it must not advise a recovery.
+        if self.nodes.get(&self.this).is_some_and(|own| own.condition.is_withdrawn) {
+            health.problems.clear();
+            health.unavailable_streams.clear();
+        }
         let responds = |node| node == self.this || survey.reports.contains_key(&node);
         if self.map.group(GroupId::METADATA).is_some_and(|catalog| !is_on_majority(catalog, responds)) {
-            let caveat = "the rest is only its own view, so query the other nodes too";
-            health.problems.insert(
-                0,
-                format!(
-                    "node {} is cut off from the catalog's majority, or that majority is down: {caveat}",
-                    self.this
-                ),
-            );
+            health.report_cut_off(self.this.0);
         }
+
         for (node, reports) in &survey.reports {
             if reports.iter().any(|report| report.refuses_writes) {
                 health

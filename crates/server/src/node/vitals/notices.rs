@@ -42,8 +42,10 @@ impl Findings {
         }
 
         if self.is_withdrawn {
-            let remedy = "it returns by itself once its paths work: see docs/operations/network.md#a-wrong-mtu";
-            notices.faults.push(format!("node {node} has withdrawn from the cluster, and {remedy}"));
+            let cause = "the others cannot connect to it or its paths lose large packets";
+            let remedy =
+                "check its firewall, advertise_peer and MTU (docs/operations/network.md). It then returns by itself";
+            notices.faults.push(format!("node {node} has withdrawn from the cluster, because {cause}: {remedy}"));
         }
         if !self.unsteady_paths.is_empty() {
             let others = Vec::from_iter(self.unsteady_paths.iter().map(|other| format!("node {other}"))).join(", ");

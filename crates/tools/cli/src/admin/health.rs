@@ -11,6 +11,7 @@ use anabranch_runtime::Env;
 use anyhow::{Context, ensure};
 use clap::Args;
 use serde::Serialize;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 /// How long the put and the read of `--round-trip` may take together.
@@ -59,8 +60,18 @@ pub(super) async fn run(args: HealthArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// A node that is cut off takes all others for down, so its report counts only if no endpoint has a better one.
 async fn query(client: &AdminClient) -> Result<ClusterHealth, CallError> {
-    client.call(CLUSTER_HEALTH, &Empty {}).await
+    let partial_view = OnceLock::new();
+    let read = |health: ClusterHealth| {
+        if !health.is_from_cut_off_node() {
+            return Ok(health);
+        }
+        partial_view.get_or_init(|| health);
+        Err(CallError::Unreachable("the node is cut off".to_owned()))
+    };
+    let result = client.call_and(CLUSTER_HEALTH, &Empty {}, read).await;
+    result.or_else(|error| partial_view.into_inner().ok_or(error))
 }
 
 /// Polls until the cluster is healthy or `seconds` have passed. Returns the result of the last poll that has ended.
