@@ -133,7 +133,7 @@ tls = {{ certificate = "{certificate}", key = "{key}", authority = "{self.author
         return done.returncode, (done.stdout + done.stderr).decode()
 
     def create_spread_stream(self, name, shards):
-        """A small stream would stay in one replication group, which a fault can miss. A long retention prevents that."""
+        """A small stream would stay in one data group, which a fault can miss. A long retention prevents that."""
         operator = self.operator(self.numbers)
         operator.output("stream", "create", name, "--shards", shards)
         operator.output("stream", "retention", name, "60d")

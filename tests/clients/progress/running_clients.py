@@ -30,7 +30,7 @@ PUTS, FEED = "puts", "feed"
 CALL_MS = 100
 # The period has no factor in common with the shards, so that each of them gets large records.
 LARGE_PERIOD, LARGE_BYTES, SMALL_BYTES = 29, 100_000, 100
-# A worker stops within a lease time of its last checkpoint, and checkpoints about once a second.
+# One of our workers stops within a lease time of its last checkpoint, and checkpoints about once a second.
 REWIND_SECONDS = 12
 DEFAULT_BATCHES = {"trigger": {"max_records": 100}, "multilang": {"max_records": 10_000}}
 NUMBER = re.compile(rb'"n":(\d+)')
@@ -77,7 +77,8 @@ class Route:
         size = SMALL_BYTES if number % LARGE_PERIOD else LARGE_BYTES
         # KCL's driver prints only the first word, so a line without a writer has no space.
         writer = self.writer and f' "by":"{self.writer}",'
-        return f'{{"k":"{SHARD_KEYS[number % SHARDS]}",{writer}"n":{number},"pad":"{os.urandom(size // 2).hex()}"}}'.encode()
+        padding = os.urandom(size // 2).hex()
+        return f'{{"k":"{SHARD_KEYS[number % SHARDS]}",{writer}"n":{number},"pad":"{padding}"}}'.encode()
 
 
 class RunningClients(ExitStack):
@@ -191,7 +192,10 @@ class RunningClients(ExitStack):
     def _follow_handler(self, timeline, file):
         def note(line):
             number = int(NUMBER.search(line[:200])[1])
-            timeline.note(time.time(), number % SHARDS, number)
+            if line.startswith(b"checkpoint "):
+                timeline.checkpoints[number % SHARDS] = number
+            else:
+                timeline.note(time.time(), number % SHARDS, number)
 
         self._follow(file, note)
 
@@ -221,12 +225,14 @@ class RunningClients(ExitStack):
 
         workers = {"boto3 poller": [sys.executable, BOTO3_CLIENT, "poll", FEED, CALL_MS]}
         for name in ("kcl fan-out", "kcl polling"):
-            options = [*self._java_trust(), "-DproductionLeases=true", f"-Dpolling={name == 'kcl polling'}"]
+            options = [*self._java_trust(), "-DproductionLeases=true", "-DprintCheckpoints=true"]
+            options.append(f"-Dpolling={name == 'kcl polling'}")
             arguments = [FEED, name.replace(" ", "-"), "worker", CALL_MS, 0]
             workers[name] = java(KCL.folder(), *options, "CostlyConsumer", *arguments)
         for name, command in workers.items():
             process, output = self._start_application(name, self._route(FEED, TCP_PROXY), command)
-            rewind_seconds = None if name == "boto3 poller" else REWIND_SECONDS
+            # KCL continues after a failed checkpoint, so only those that it has stored limit its repeats.
+            rewind_seconds = None if name == "boto3 poller" else float("inf")
             self._follow_handler(self._add(name, process, rewind_seconds=rewind_seconds), output)
 
     def _start_application(self, name, route, command):

@@ -41,3 +41,10 @@ def a_repeat_may_only_go_back_as_far_as_documented():
         timeline = _run(100, rewind_seconds=rewind_seconds)
         timeline.note(130, number % SHARDS, number)
         assert (timeline.repeats, len(timeline.problems)) == (1, problems)
+
+
+def no_repeat_may_precede_a_checkpoint():
+    timeline = _run(100, rewind_seconds=float("inf"), checkpoints={0: 60})
+    for number in (60, 61, 66):
+        timeline.note(130, number % SHARDS, number)
+    assert timeline.problems == ["record 60 was repeated after its checkpoint"]

@@ -12,7 +12,8 @@ TICK_SECONDS = 1
 class Timeline:
     """Record `n` is due at `began` plus `n // SHARDS` ticks.
 
-    `rewind_seconds` is how much of its work the client may repeat, and `None` permits no repeat.
+    `rewind_seconds` is how much of its work the client may repeat, and `None` permits no repeat. It may never
+    repeat a record up to one of its `checkpoints`, which are by shard.
     """
 
     name: str
@@ -21,6 +22,7 @@ class Timeline:
     is_ordered: bool = True
     first: dict = field(default_factory=dict)
     shards: dict = field(default_factory=lambda: defaultdict(list))
+    checkpoints: dict = field(default_factory=dict)
     # All records below this number have arrived.
     complete: int = 0
     repeats: int = 0
@@ -32,7 +34,7 @@ class Timeline:
     def note(self, time, shard, number):
         earlier = self.shards[shard]
         if number in self.first:
-            self._note_repeat(number, earlier[-1][0] if earlier else time)
+            self._note_repeat(shard, number, earlier[-1][0] if earlier else time)
             return
 
         if self.is_ordered and earlier and earlier[-1][1] > number:
@@ -42,10 +44,12 @@ class Timeline:
         while self.complete in self.first:
             self.complete += 1
 
-    def _note_repeat(self, number, newest):
+    def _note_repeat(self, shard, number, newest):
         self.repeats += 1
         rewind = newest - self.first[number]
-        if self.rewind_seconds is None or rewind > self.rewind_seconds:
+        if number <= self.checkpoints.get(shard, -1):
+            self.problems.append(f"record {number} was repeated after its checkpoint")
+        elif self.rewind_seconds is None or rewind > self.rewind_seconds:
             self.problems.append(f"record {number} was repeated, with {rewind:.0f} s of work after it")
 
     def has_all(self, until):

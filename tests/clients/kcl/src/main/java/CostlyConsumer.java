@@ -6,6 +6,7 @@
 // call. At the end of its input it hands its leases over and exits.
 //
 // With -Dpolling=true it polls. -DproductionLeases=true changes only the timing that the manual names.
+// With -DprintCheckpoints=true it prints `checkpoint` and the start of the record's data for each one that is stored.
 
 import java.nio.charset.StandardCharsets;
 import java.util.Scanner;
@@ -17,6 +18,8 @@ import software.amazon.kinesis.common.InitialPositionInStream;
 import software.amazon.kinesis.common.InitialPositionInStreamExtended;
 import software.amazon.kinesis.common.KinesisClientUtil;
 import software.amazon.kinesis.coordinator.Scheduler;
+import software.amazon.kinesis.exceptions.InvalidStateException;
+import software.amazon.kinesis.exceptions.ShutdownException;
 import software.amazon.kinesis.lifecycle.events.ProcessRecordsInput;
 import software.amazon.kinesis.metrics.NullMetricsFactory;
 import software.amazon.kinesis.processor.SingleStreamTracker;
@@ -72,20 +75,34 @@ public class CostlyConsumer extends Consumer {
     public void processRecords(ProcessRecordsInput input) {
         long began = System.currentTimeMillis();
         var lines = new StringBuilder();
+        var word = "";
         for (var record : input.records()) {
-            var word = StandardCharsets.UTF_8.decode(record.data()).toString().split(" ", 2)[0];
+            word = StandardCharsets.UTF_8.decode(record.data()).toString().split(" ", 2)[0];
             lines.append(record.partitionKey() + " " + word + " " + worker + " " + began + "\n");
         }
         var bytes = lines.toString().getBytes(StandardCharsets.UTF_8);
         System.out.write(bytes, 0, bytes.length);
         System.out.flush();
-        checkpoint(input.checkpointer());
+        if (Boolean.getBoolean("printCheckpoints")) {
+            checkpointAndPrint(input, word);
+        } else {
+            checkpoint(input.checkpointer());
+        }
 
         long cost = callMillis + recordMillis * input.records().size();
         try {
             Thread.sleep(Math.max(0, began + cost - System.currentTimeMillis()));
         } catch (InterruptedException interrupted) {
             Thread.currentThread().interrupt();
+        }
+    }
+
+    static void checkpointAndPrint(ProcessRecordsInput input, String data) {
+        try {
+            input.checkpointer().checkpoint();
+            System.out.println("checkpoint " + data.substring(0, Math.min(data.length(), 100)));
+        } catch (ShutdownException | InvalidStateException error) {
+            System.err.println("cannot checkpoint: " + error);
         }
     }
 }
