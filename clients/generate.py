@@ -69,6 +69,8 @@ def generate(language: str) -> dict[Path, str]:
 
     for path in [path for path in stubs if "_grpc." in path.name]:
         stubs[path], service_names = re.subn(r"""(["']/?)anabranch_client\.v1\.""", r"\1anabranch.v1.", stubs[path])
+        # grpcio crashes if it registers a method on a closed channel, which a worker's other thread can cause.
+        stubs[path] = stubs[path].replace("_registered_method=True", "_registered_method=False")
         if not service_names:
             del stubs[path]
     return {path: without_version_checks(path.name, text) for path, text in stubs.items()}

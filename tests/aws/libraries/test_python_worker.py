@@ -142,3 +142,12 @@ def a_time_that_is_negative_or_no_number_is_rejected(worker, setting):
     for seconds in (-1, float("nan")):
         with pytest.raises(ValueError, match=f"{setting} must be 0 or more seconds"):
             worker(**{setting: seconds})
+
+
+def a_call_on_a_channel_that_another_thread_has_closed_does_not_crash_the_process(node):
+    from anabranch_client.v1 import consumer_groups_pb2, consumer_groups_pb2_grpc
+
+    channel = library.Client(node.api).channel()
+    channel.close()
+    with pytest.raises(ValueError, match="closed channel"):
+        consumer_groups_pb2_grpc.ConsumerGroupsStub(channel).Renew(consumer_groups_pb2.RenewRequest())

@@ -19,17 +19,17 @@ class AccountStub:
                 '/anabranch.v1.Account/DescribeLimits',
                 request_serializer=anabranch__client_dot_v1_dot_account__pb2.DescribeLimitsRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_account__pb2.DescribeLimitsResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.DescribeAccountSettings = channel.unary_unary(
                 '/anabranch.v1.Account/DescribeAccountSettings',
                 request_serializer=anabranch__client_dot_v1_dot_account__pb2.DescribeAccountSettingsRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_account__pb2.DescribeAccountSettingsResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.UpdateAccountSettings = channel.unary_unary(
                 '/anabranch.v1.Account/UpdateAccountSettings',
                 request_serializer=anabranch__client_dot_v1_dot_account__pb2.UpdateAccountSettingsRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_account__pb2.UpdateAccountSettingsResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
 
 
 class AccountServicer:
@@ -112,7 +112,7 @@ class Account:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def DescribeAccountSettings(request,
@@ -139,7 +139,7 @@ class Account:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def UpdateAccountSettings(request,
@@ -166,4 +166,4 @@ class Account:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)

@@ -19,27 +19,27 @@ class ChannelsStub:
                 '/anabranch.v1.Channels/CreateChannel',
                 request_serializer=anabranch__client_dot_v1_dot_channels__pb2.CreateChannelRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_channels__pb2.CreateChannelResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.DescribeChannel = channel.unary_unary(
                 '/anabranch.v1.Channels/DescribeChannel',
                 request_serializer=anabranch__client_dot_v1_dot_channels__pb2.DescribeChannelRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_channels__pb2.DescribeChannelResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.UpdateChannel = channel.unary_unary(
                 '/anabranch.v1.Channels/UpdateChannel',
                 request_serializer=anabranch__client_dot_v1_dot_channels__pb2.UpdateChannelRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_channels__pb2.UpdateChannelResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.DeleteChannel = channel.unary_unary(
                 '/anabranch.v1.Channels/DeleteChannel',
                 request_serializer=anabranch__client_dot_v1_dot_channels__pb2.DeleteChannelRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_channels__pb2.DeleteChannelResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.ListChannels = channel.unary_unary(
                 '/anabranch.v1.Channels/ListChannels',
                 request_serializer=anabranch__client_dot_v1_dot_channels__pb2.ListChannelsRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_channels__pb2.ListChannelsResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
 
 
 class ChannelsServicer:
@@ -146,7 +146,7 @@ class Channels:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def DescribeChannel(request,
@@ -173,7 +173,7 @@ class Channels:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def UpdateChannel(request,
@@ -200,7 +200,7 @@ class Channels:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def DeleteChannel(request,
@@ -227,7 +227,7 @@ class Channels:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def ListChannels(request,
@@ -254,4 +254,4 @@ class Channels:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)

@@ -19,47 +19,47 @@ class ConsumerGroupsStub:
                 '/anabranch.v1.ConsumerGroups/Consume',
                 request_serializer=anabranch__client_dot_v1_dot_consumer__groups__pb2.ConsumeRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_consumer__groups__pb2.ConsumeResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.Checkpoint = channel.unary_unary(
                 '/anabranch.v1.ConsumerGroups/Checkpoint',
                 request_serializer=anabranch__client_dot_v1_dot_consumer__groups__pb2.CheckpointRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_consumer__groups__pb2.CheckpointResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.Renew = channel.unary_unary(
                 '/anabranch.v1.ConsumerGroups/Renew',
                 request_serializer=anabranch__client_dot_v1_dot_consumer__groups__pb2.RenewRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_consumer__groups__pb2.RenewResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.Leave = channel.unary_unary(
                 '/anabranch.v1.ConsumerGroups/Leave',
                 request_serializer=anabranch__client_dot_v1_dot_consumer__groups__pb2.LeaveRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_consumer__groups__pb2.LeaveResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.ListConsumerGroups = channel.unary_unary(
                 '/anabranch.v1.ConsumerGroups/ListConsumerGroups',
                 request_serializer=anabranch__client_dot_v1_dot_consumer__groups__pb2.ListConsumerGroupsRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_consumer__groups__pb2.ListConsumerGroupsResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.DescribeConsumerGroup = channel.unary_unary(
                 '/anabranch.v1.ConsumerGroups/DescribeConsumerGroup',
                 request_serializer=anabranch__client_dot_v1_dot_consumer__groups__pb2.DescribeConsumerGroupRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_consumer__groups__pb2.DescribeConsumerGroupResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.ResetConsumerGroup = channel.unary_unary(
                 '/anabranch.v1.ConsumerGroups/ResetConsumerGroup',
                 request_serializer=anabranch__client_dot_v1_dot_consumer__groups__pb2.ResetConsumerGroupRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_consumer__groups__pb2.ResetConsumerGroupResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.ResetKclApplication = channel.unary_unary(
                 '/anabranch.v1.ConsumerGroups/ResetKclApplication',
                 request_serializer=anabranch__client_dot_v1_dot_consumer__groups__pb2.ResetKclApplicationRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_consumer__groups__pb2.ResetKclApplicationResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.DeleteConsumerGroup = channel.unary_unary(
                 '/anabranch.v1.ConsumerGroups/DeleteConsumerGroup',
                 request_serializer=anabranch__client_dot_v1_dot_consumer__groups__pb2.DeleteConsumerGroupRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_consumer__groups__pb2.DeleteConsumerGroupResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
 
 
 class ConsumerGroupsServicer:
@@ -217,7 +217,7 @@ class ConsumerGroups:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def Checkpoint(request,
@@ -244,7 +244,7 @@ class ConsumerGroups:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def Renew(request,
@@ -271,7 +271,7 @@ class ConsumerGroups:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def Leave(request,
@@ -298,7 +298,7 @@ class ConsumerGroups:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def ListConsumerGroups(request,
@@ -325,7 +325,7 @@ class ConsumerGroups:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def DescribeConsumerGroup(request,
@@ -352,7 +352,7 @@ class ConsumerGroups:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def ResetConsumerGroup(request,
@@ -379,7 +379,7 @@ class ConsumerGroups:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def ResetKclApplication(request,
@@ -406,7 +406,7 @@ class ConsumerGroups:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def DeleteConsumerGroup(request,
@@ -433,4 +433,4 @@ class ConsumerGroups:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)

@@ -19,27 +19,27 @@ class ConsumersStub:
                 '/anabranch.v1.Consumers/RegisterStreamConsumer',
                 request_serializer=anabranch__client_dot_v1_dot_consumers__pb2.RegisterStreamConsumerRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_consumers__pb2.RegisterStreamConsumerResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.DeregisterStreamConsumer = channel.unary_unary(
                 '/anabranch.v1.Consumers/DeregisterStreamConsumer',
                 request_serializer=anabranch__client_dot_v1_dot_consumers__pb2.DeregisterStreamConsumerRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_consumers__pb2.DeregisterStreamConsumerResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.DescribeStreamConsumer = channel.unary_unary(
                 '/anabranch.v1.Consumers/DescribeStreamConsumer',
                 request_serializer=anabranch__client_dot_v1_dot_consumers__pb2.DescribeStreamConsumerRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_consumers__pb2.DescribeStreamConsumerResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.ListStreamConsumers = channel.unary_unary(
                 '/anabranch.v1.Consumers/ListStreamConsumers',
                 request_serializer=anabranch__client_dot_v1_dot_consumers__pb2.ListStreamConsumersRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_consumers__pb2.ListStreamConsumersResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.SubscribeToShard = channel.unary_stream(
                 '/anabranch.v1.Consumers/SubscribeToShard',
                 request_serializer=anabranch__client_dot_v1_dot_consumers__pb2.SubscribeToShardRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_consumers__pb2.SubscribeToShardResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
 
 
 class ConsumersServicer:
@@ -147,7 +147,7 @@ class Consumers:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def DeregisterStreamConsumer(request,
@@ -174,7 +174,7 @@ class Consumers:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def DescribeStreamConsumer(request,
@@ -201,7 +201,7 @@ class Consumers:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def ListStreamConsumers(request,
@@ -228,7 +228,7 @@ class Consumers:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def SubscribeToShard(request,
@@ -255,4 +255,4 @@ class Consumers:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)

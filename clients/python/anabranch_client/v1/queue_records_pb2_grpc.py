@@ -20,42 +20,42 @@ class QueueRecordsStub:
                 '/anabranch.v1.QueueRecords/ReceiveQueueRecords',
                 request_serializer=anabranch__client_dot_v1_dot_queue__records__pb2.ReceiveQueueRecordsRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_queue__records__pb2.ReceiveQueueRecordsResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.AcknowledgeQueueRecords = channel.unary_unary(
                 '/anabranch.v1.QueueRecords/AcknowledgeQueueRecords',
                 request_serializer=anabranch__client_dot_v1_dot_queue__records__pb2.AcknowledgeQueueRecordsRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_queue__records__pb2.AcknowledgeQueueRecordsResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.UpdateQueueRecordsVisibility = channel.unary_unary(
                 '/anabranch.v1.QueueRecords/UpdateQueueRecordsVisibility',
                 request_serializer=anabranch__client_dot_v1_dot_queue__records__pb2.UpdateQueueRecordsVisibilityRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_queue__records__pb2.UpdateQueueRecordsVisibilityResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.ReceiveDeadLetterQueueRecords = channel.unary_unary(
                 '/anabranch.v1.QueueRecords/ReceiveDeadLetterQueueRecords',
                 request_serializer=anabranch__client_dot_v1_dot_queue__records__pb2.ReceiveDeadLetterQueueRecordsRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_queue__records__pb2.ReceiveDeadLetterQueueRecordsResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.AcknowledgeDeadLetterQueueRecords = channel.unary_unary(
                 '/anabranch.v1.QueueRecords/AcknowledgeDeadLetterQueueRecords',
                 request_serializer=anabranch__client_dot_v1_dot_queue__records__pb2.AcknowledgeDeadLetterQueueRecordsRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_queue__records__pb2.AcknowledgeDeadLetterQueueRecordsResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.UpdateDeadLetterQueueRecordsVisibility = channel.unary_unary(
                 '/anabranch.v1.QueueRecords/UpdateDeadLetterQueueRecordsVisibility',
                 request_serializer=anabranch__client_dot_v1_dot_queue__records__pb2.UpdateDeadLetterQueueRecordsVisibilityRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_queue__records__pb2.UpdateDeadLetterQueueRecordsVisibilityResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.RestoreDeadLetterQueueRecords = channel.unary_unary(
                 '/anabranch.v1.QueueRecords/RestoreDeadLetterQueueRecords',
                 request_serializer=anabranch__client_dot_v1_dot_queue__records__pb2.RestoreDeadLetterQueueRecordsRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_queue__records__pb2.RestoreDeadLetterQueueRecordsResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.CountQueueRecords = channel.unary_unary(
                 '/anabranch.v1.QueueRecords/CountQueueRecords',
                 request_serializer=anabranch__client_dot_v1_dot_queue__records__pb2.CountQueueRecordsRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_queue__records__pb2.CountQueueRecordsResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
 
 
 class QueueRecordsServicer:
@@ -200,7 +200,7 @@ class QueueRecords:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def AcknowledgeQueueRecords(request,
@@ -227,7 +227,7 @@ class QueueRecords:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def UpdateQueueRecordsVisibility(request,
@@ -254,7 +254,7 @@ class QueueRecords:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def ReceiveDeadLetterQueueRecords(request,
@@ -281,7 +281,7 @@ class QueueRecords:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def AcknowledgeDeadLetterQueueRecords(request,
@@ -308,7 +308,7 @@ class QueueRecords:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def UpdateDeadLetterQueueRecordsVisibility(request,
@@ -335,7 +335,7 @@ class QueueRecords:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def RestoreDeadLetterQueueRecords(request,
@@ -362,7 +362,7 @@ class QueueRecords:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def CountQueueRecords(request,
@@ -389,4 +389,4 @@ class QueueRecords:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)

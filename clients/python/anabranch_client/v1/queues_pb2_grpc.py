@@ -19,27 +19,27 @@ class QueuesStub:
                 '/anabranch.v1.Queues/CreateQueue',
                 request_serializer=anabranch__client_dot_v1_dot_queues__pb2.CreateQueueRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_queues__pb2.CreateQueueResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.DescribeQueue = channel.unary_unary(
                 '/anabranch.v1.Queues/DescribeQueue',
                 request_serializer=anabranch__client_dot_v1_dot_queues__pb2.DescribeQueueRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_queues__pb2.DescribeQueueResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.UpdateQueue = channel.unary_unary(
                 '/anabranch.v1.Queues/UpdateQueue',
                 request_serializer=anabranch__client_dot_v1_dot_queues__pb2.UpdateQueueRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_queues__pb2.UpdateQueueResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.DeleteQueue = channel.unary_unary(
                 '/anabranch.v1.Queues/DeleteQueue',
                 request_serializer=anabranch__client_dot_v1_dot_queues__pb2.DeleteQueueRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_queues__pb2.DeleteQueueResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.ListQueues = channel.unary_unary(
                 '/anabranch.v1.Queues/ListQueues',
                 request_serializer=anabranch__client_dot_v1_dot_queues__pb2.ListQueuesRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_queues__pb2.ListQueuesResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
 
 
 class QueuesServicer:
@@ -146,7 +146,7 @@ class Queues:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def DescribeQueue(request,
@@ -173,7 +173,7 @@ class Queues:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def UpdateQueue(request,
@@ -200,7 +200,7 @@ class Queues:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def DeleteQueue(request,
@@ -227,7 +227,7 @@ class Queues:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def ListQueues(request,
@@ -254,4 +254,4 @@ class Queues:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)

@@ -20,32 +20,32 @@ class RecordsStub:
                 '/anabranch.v1.Records/PutRecord',
                 request_serializer=anabranch__client_dot_v1_dot_records__pb2.PutRecordRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_records__pb2.PutRecordResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.PutRecords = channel.unary_unary(
                 '/anabranch.v1.Records/PutRecords',
                 request_serializer=anabranch__client_dot_v1_dot_records__pb2.PutRecordsRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_records__pb2.PutRecordsResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.GetShardIterator = channel.unary_unary(
                 '/anabranch.v1.Records/GetShardIterator',
                 request_serializer=anabranch__client_dot_v1_dot_records__pb2.GetShardIteratorRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_records__pb2.GetShardIteratorResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.GetRecords = channel.unary_unary(
                 '/anabranch.v1.Records/GetRecords',
                 request_serializer=anabranch__client_dot_v1_dot_records__pb2.GetRecordsRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_records__pb2.GetRecordsResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.Produce = channel.stream_stream(
                 '/anabranch.v1.Records/Produce',
                 request_serializer=anabranch__client_dot_v1_dot_records__pb2.ProduceRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_records__pb2.ProduceResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.Follow = channel.unary_stream(
                 '/anabranch.v1.Records/Follow',
                 request_serializer=anabranch__client_dot_v1_dot_records__pb2.FollowRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_records__pb2.FollowResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
 
 
 class RecordsServicer:
@@ -169,7 +169,7 @@ class Records:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def PutRecords(request,
@@ -196,7 +196,7 @@ class Records:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def GetShardIterator(request,
@@ -223,7 +223,7 @@ class Records:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def GetRecords(request,
@@ -250,7 +250,7 @@ class Records:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def Produce(request_iterator,
@@ -277,7 +277,7 @@ class Records:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def Follow(request,
@@ -304,4 +304,4 @@ class Records:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)

@@ -19,32 +19,32 @@ class ResourcesStub:
                 '/anabranch.v1.Resources/TagResource',
                 request_serializer=anabranch__client_dot_v1_dot_resources__pb2.TagResourceRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_resources__pb2.TagResourceResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.UntagResource = channel.unary_unary(
                 '/anabranch.v1.Resources/UntagResource',
                 request_serializer=anabranch__client_dot_v1_dot_resources__pb2.UntagResourceRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_resources__pb2.UntagResourceResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.ListTagsForResource = channel.unary_unary(
                 '/anabranch.v1.Resources/ListTagsForResource',
                 request_serializer=anabranch__client_dot_v1_dot_resources__pb2.ListTagsForResourceRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_resources__pb2.ListTagsForResourceResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.PutResourcePolicy = channel.unary_unary(
                 '/anabranch.v1.Resources/PutResourcePolicy',
                 request_serializer=anabranch__client_dot_v1_dot_resources__pb2.PutResourcePolicyRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_resources__pb2.PutResourcePolicyResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.GetResourcePolicy = channel.unary_unary(
                 '/anabranch.v1.Resources/GetResourcePolicy',
                 request_serializer=anabranch__client_dot_v1_dot_resources__pb2.GetResourcePolicyRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_resources__pb2.GetResourcePolicyResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.DeleteResourcePolicy = channel.unary_unary(
                 '/anabranch.v1.Resources/DeleteResourcePolicy',
                 request_serializer=anabranch__client_dot_v1_dot_resources__pb2.DeleteResourcePolicyRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_resources__pb2.DeleteResourcePolicyResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
 
 
 class ResourcesServicer:
@@ -163,7 +163,7 @@ class Resources:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def UntagResource(request,
@@ -190,7 +190,7 @@ class Resources:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def ListTagsForResource(request,
@@ -217,7 +217,7 @@ class Resources:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def PutResourcePolicy(request,
@@ -244,7 +244,7 @@ class Resources:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def GetResourcePolicy(request,
@@ -271,7 +271,7 @@ class Resources:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def DeleteResourcePolicy(request,
@@ -298,4 +298,4 @@ class Resources:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)

@@ -19,157 +19,157 @@ class StreamsStub:
                 '/anabranch.v1.Streams/CreateStream',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.CreateStreamRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.CreateStreamResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.DeleteStream = channel.unary_unary(
                 '/anabranch.v1.Streams/DeleteStream',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.DeleteStreamRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.DeleteStreamResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.DescribeStream = channel.unary_unary(
                 '/anabranch.v1.Streams/DescribeStream',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.DescribeStreamRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.DescribeStreamResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.DescribeStreamSummary = channel.unary_unary(
                 '/anabranch.v1.Streams/DescribeStreamSummary',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.DescribeStreamSummaryRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.DescribeStreamSummaryResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.ListStreams = channel.unary_unary(
                 '/anabranch.v1.Streams/ListStreams',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.ListStreamsRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.ListStreamsResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.ListShards = channel.unary_unary(
                 '/anabranch.v1.Streams/ListShards',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.ListShardsRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.ListShardsResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.MeasureShardLoad = channel.unary_unary(
                 '/anabranch.v1.Streams/MeasureShardLoad',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.MeasureShardLoadRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.MeasureShardLoadResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.SplitShard = channel.unary_unary(
                 '/anabranch.v1.Streams/SplitShard',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.SplitShardRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.SplitShardResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.MergeShards = channel.unary_unary(
                 '/anabranch.v1.Streams/MergeShards',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.MergeShardsRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.MergeShardsResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.UpdateShardCount = channel.unary_unary(
                 '/anabranch.v1.Streams/UpdateShardCount',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.UpdateShardCountRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.UpdateShardCountResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.RebalanceStream = channel.unary_unary(
                 '/anabranch.v1.Streams/RebalanceStream',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.RebalanceStreamRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.RebalanceStreamResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.IncreaseStreamRetentionPeriod = channel.unary_unary(
                 '/anabranch.v1.Streams/IncreaseStreamRetentionPeriod',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.IncreaseStreamRetentionPeriodRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.IncreaseStreamRetentionPeriodResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.DecreaseStreamRetentionPeriod = channel.unary_unary(
                 '/anabranch.v1.Streams/DecreaseStreamRetentionPeriod',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.DecreaseStreamRetentionPeriodRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.DecreaseStreamRetentionPeriodResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.UpdateMaxRecordSize = channel.unary_unary(
                 '/anabranch.v1.Streams/UpdateMaxRecordSize',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.UpdateMaxRecordSizeRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.UpdateMaxRecordSizeResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.UpdateStreamLimits = channel.unary_unary(
                 '/anabranch.v1.Streams/UpdateStreamLimits',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.UpdateStreamLimitsRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.UpdateStreamLimitsResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.DescribeStreamStorage = channel.unary_unary(
                 '/anabranch.v1.Streams/DescribeStreamStorage',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.DescribeStreamStorageRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.DescribeStreamStorageResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.UpdateStreamCap = channel.unary_unary(
                 '/anabranch.v1.Streams/UpdateStreamCap',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.UpdateStreamCapRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.UpdateStreamCapResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.UpdateStreamProtection = channel.unary_unary(
                 '/anabranch.v1.Streams/UpdateStreamProtection',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.UpdateStreamProtectionRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.UpdateStreamProtectionResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.SetShortRetention = channel.unary_unary(
                 '/anabranch.v1.Streams/SetShortRetention',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.SetShortRetentionRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.SetShortRetentionResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.UpdateLocalRetention = channel.unary_unary(
                 '/anabranch.v1.Streams/UpdateLocalRetention',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.UpdateLocalRetentionRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.UpdateLocalRetentionResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.VerifyTier = channel.unary_unary(
                 '/anabranch.v1.Streams/VerifyTier',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.VerifyTierRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.VerifyTierResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.GiveUpTierRange = channel.unary_unary(
                 '/anabranch.v1.Streams/GiveUpTierRange',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.GiveUpTierRangeRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.GiveUpTierRangeResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.UpdateStreamMode = channel.unary_unary(
                 '/anabranch.v1.Streams/UpdateStreamMode',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.UpdateStreamModeRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.UpdateStreamModeResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.UpdateStreamRecordDistributionStrategy = channel.unary_unary(
                 '/anabranch.v1.Streams/UpdateStreamRecordDistributionStrategy',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.UpdateStreamRecordDistributionStrategyRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.UpdateStreamRecordDistributionStrategyResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.UpdateStreamWarmThroughput = channel.unary_unary(
                 '/anabranch.v1.Streams/UpdateStreamWarmThroughput',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.UpdateStreamWarmThroughputRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.UpdateStreamWarmThroughputResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.StartStreamEncryption = channel.unary_unary(
                 '/anabranch.v1.Streams/StartStreamEncryption',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.StartStreamEncryptionRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.StartStreamEncryptionResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.StopStreamEncryption = channel.unary_unary(
                 '/anabranch.v1.Streams/StopStreamEncryption',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.StopStreamEncryptionRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.StopStreamEncryptionResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.EnableEnhancedMonitoring = channel.unary_unary(
                 '/anabranch.v1.Streams/EnableEnhancedMonitoring',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.EnableEnhancedMonitoringRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.EnableEnhancedMonitoringResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.DisableEnhancedMonitoring = channel.unary_unary(
                 '/anabranch.v1.Streams/DisableEnhancedMonitoring',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.DisableEnhancedMonitoringRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.DisableEnhancedMonitoringResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.TrimStream = channel.unary_unary(
                 '/anabranch.v1.Streams/TrimStream',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.TrimStreamRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.TrimStreamResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
         self.DescribeTrim = channel.unary_unary(
                 '/anabranch.v1.Streams/DescribeTrim',
                 request_serializer=anabranch__client_dot_v1_dot_streams__pb2.DescribeTrimRequest.SerializeToString,
                 response_deserializer=anabranch__client_dot_v1_dot_streams__pb2.DescribeTrimResponse.FromString,
-                _registered_method=True)
+                _registered_method=False)
 
 
 class StreamsServicer:
@@ -592,7 +592,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def DeleteStream(request,
@@ -619,7 +619,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def DescribeStream(request,
@@ -646,7 +646,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def DescribeStreamSummary(request,
@@ -673,7 +673,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def ListStreams(request,
@@ -700,7 +700,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def ListShards(request,
@@ -727,7 +727,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def MeasureShardLoad(request,
@@ -754,7 +754,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def SplitShard(request,
@@ -781,7 +781,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def MergeShards(request,
@@ -808,7 +808,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def UpdateShardCount(request,
@@ -835,7 +835,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def RebalanceStream(request,
@@ -862,7 +862,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def IncreaseStreamRetentionPeriod(request,
@@ -889,7 +889,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def DecreaseStreamRetentionPeriod(request,
@@ -916,7 +916,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def UpdateMaxRecordSize(request,
@@ -943,7 +943,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def UpdateStreamLimits(request,
@@ -970,7 +970,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def DescribeStreamStorage(request,
@@ -997,7 +997,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def UpdateStreamCap(request,
@@ -1024,7 +1024,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def UpdateStreamProtection(request,
@@ -1051,7 +1051,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def SetShortRetention(request,
@@ -1078,7 +1078,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def UpdateLocalRetention(request,
@@ -1105,7 +1105,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def VerifyTier(request,
@@ -1132,7 +1132,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def GiveUpTierRange(request,
@@ -1159,7 +1159,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def UpdateStreamMode(request,
@@ -1186,7 +1186,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def UpdateStreamRecordDistributionStrategy(request,
@@ -1213,7 +1213,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def UpdateStreamWarmThroughput(request,
@@ -1240,7 +1240,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def StartStreamEncryption(request,
@@ -1267,7 +1267,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def StopStreamEncryption(request,
@@ -1294,7 +1294,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def EnableEnhancedMonitoring(request,
@@ -1321,7 +1321,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def DisableEnhancedMonitoring(request,
@@ -1348,7 +1348,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def TrimStream(request,
@@ -1375,7 +1375,7 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
 
     @staticmethod
     def DescribeTrim(request,
@@ -1402,4 +1402,4 @@ class Streams:
             wait_for_ready,
             timeout,
             metadata,
-            _registered_method=True)
+            _registered_method=False)
