@@ -317,8 +317,8 @@ fn records_time_out_with_the_last_error() {
     batcher.take(sent_at).expect("a batch");
     batcher.disconnect(&crate::latest::error(&error("ServiceUnavailable")));
     batcher.advance(sent_at);
-    assert_eq!((batcher.results.len(), batcher.wakes_at()), (0, Some(Monotonic::from_secs(31))));
-    batcher.advance(Monotonic::from_secs(31));
+    assert_eq!((batcher.results.len(), batcher.wakes_at()), (0, Some(Monotonic::from_secs(91))));
+    batcher.advance(Monotonic::from_secs(91));
     let errors: Vec<_> = batcher.results.iter().filter_map(|(_, result)| result.clone().err()).collect();
     assert_eq!(errors, vec![Error::new(ErrorKind::TimedOut, "the record's retries timed out: ServiceUnavailable"); 2]);
 }
@@ -389,7 +389,8 @@ fn a_full_lane_and_a_resend_leave_alone_and_a_paused_lane_stays() {
 /// Every 10 s, shard 0 stores the oldest record that it gets, and throttles the others. `fault` can choose another error
 /// for a record. Returns each record that failed, and the second of its failure.
 fn throttle(keys: &[u64], fault: impl Fn(u32, u64) -> Option<latest::Error>) -> Vec<(u32, u64)> {
-    let mut batcher = Batcher::new(ProducerConfig::new("s"));
+    let retry = Retry::For(Duration::from_secs(30));
+    let mut batcher = Batcher::new(ProducerConfig { retry, ..ProducerConfig::new("s") });
     for (id, key) in (0..).zip(keys) {
         batcher.push(user_record(id, *key, 10), None, id, Monotonic::ZERO);
     }

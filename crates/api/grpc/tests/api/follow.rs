@@ -107,18 +107,18 @@ async fn a_follower_is_woken_by_writes_and_does_not_poll() {
     let woken = next(&mut follower).await;
     assert_eq!(texts(&woken), ["one"]);
     assert_eq!(woken.records[0].sequence_number, number(1, 0).to_string());
-    // An hour of silence is 240 reads of 15 seconds each, and no message.
+    // An hour of silence is 450 reads of 8 seconds each, and no message.
     let silence = tokio::time::timeout(Duration::from_secs(3_600), follower.message()).await;
     assert!(silence.is_err(), "{silence:?}");
     let reads = shard.reads() - reads_before;
-    assert!((239..=242).contains(&reads), "{reads}");
+    assert!((449..=452).contains(&reads), "{reads}");
     let begun = harness.env.clock.monotonic();
     shard.write("two");
     assert_eq!(texts(&next(&mut follower).await), ["two"]);
     assert_eq!(harness.env.clock.monotonic(), begun, "at once");
     let waits: Vec<_> =
         shard.reads.lock().expect("the lock is not poisoned").iter().map(|read| read.wait_max).collect();
-    assert_eq!((waits[0], waits[1]), (Duration::ZERO, Duration::from_secs(15)));
+    assert_eq!((waits[0], waits[1]), (Duration::ZERO, Duration::from_secs(8)));
 }
 
 #[tokio::test(start_paused = true)]

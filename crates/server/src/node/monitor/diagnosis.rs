@@ -87,7 +87,7 @@ impl<'a> Diagnosis<'a> {
 
         let is_voter = self.map.groups().flat_map(Group::members).any(|member| member.node == self.this);
         is_voter
-            && self.nodes.keys().any(|peer| {
+            && self.nodes.keys().filter(|peer| **peer != self.this).any(|peer| {
                 let is_on_its_side = |node| node == *peer || path(*peer, node).is_some_and(is_steady);
                 is_on_majority(catalog, |node| is_on_its_side(node) && misses_this(node))
             })

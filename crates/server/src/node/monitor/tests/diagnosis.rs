@@ -147,11 +147,12 @@ fn only_health_names_the_largest_holder_of_a_pool() {
 }
 
 #[test]
-fn full_disks_are_a_problem_once_they_are_a_majority() {
+fn each_full_disk_is_a_problem_and_a_majority_of_them_stops_its_group() {
     let mut survey = survey(&catalog(3), [Some(9); 3]);
-    let counts = [2, 3].map(|node| {
+    let [one, two] = [2, 3].map(|node| {
         survey.reports.get_mut(&NodeId(node)).expect("it responded")[0].refuses_writes = true;
-        at(1, &survey.map, &[]).health(&survey).problems.len()
+        at(1, &survey.map, &[]).health(&survey).problems
     });
-    assert_eq!(counts, [0, 1]);
+    assert_eq!(one, ["the disk of node 2 is full or stalled: see docs/operations/disks.md"]);
+    assert!(two.len() == 3 && two[2].starts_with("group 1 accepts no writes"), "{two:?}");
 }
