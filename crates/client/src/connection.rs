@@ -22,6 +22,7 @@ use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
 use socket::Connector;
 use std::convert::Infallible;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Once, OnceLock};
 use std::task::{Context, Poll};
 use tokio_util::sync::CancellationToken;
@@ -53,6 +54,7 @@ pub(crate) struct Identity {
     config: Arc<ClientConfig>,
     /// The socket sends its probes through this. It must not own the channel, or it would never close.
     _probes: Arc<OnceLock<Channel>>,
+    received_bytes: Arc<AtomicUsize>,
     pub renewal: Once,
     /// Cancelled once long calls should move to a newer connection, or when this one is dropped.
     pub replaced: CancellationToken,
@@ -71,7 +73,14 @@ impl Connection {
         let lookup = target.lookup.clone();
         let resolved = Some(lookup.addresses().await?);
         let connect_timeout = config.connect_timeout;
-        let connector = Connector { probes: Arc::downgrade(&probes), lookup, resolved, connect_timeout };
+        let received_bytes = Arc::default();
+        let connector = Connector {
+            probes: Arc::downgrade(&probes),
+            lookup,
+            resolved,
+            connect_timeout,
+            received_bytes: Arc::clone(&received_bytes),
+        };
         let connected = tokio::time::timeout(connect_timeout, endpoint.connect_with_connector(connector)).await;
         let connected = connected.map_err(|_| format!("no response in {:?}", config.connect_timeout))?;
         let channel = connected.map_err(|error| root_cause(&error))?;
@@ -82,10 +91,16 @@ impl Connection {
             host,
             config: Arc::clone(config),
             _probes: probes,
+            received_bytes,
             renewal: Once::new(),
             replaced: CancellationToken::new(),
         };
         Ok(Connection { channel, identity: Arc::new(identity) })
+    }
+
+    /// The bytes that its sockets have read. The count wraps.
+    pub(crate) fn received_bytes(&self) -> usize {
+        self.identity.received_bytes.load(Ordering::Relaxed)
     }
 
     /// Assumes the configured role through this connection, if that is due.

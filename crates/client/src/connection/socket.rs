@@ -10,7 +10,8 @@ use futures::future::BoxFuture;
 use http::Uri;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
-use std::sync::{OnceLock, Weak};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -36,6 +37,7 @@ pub(super) struct Connector {
     pub resolved: Option<Addresses>,
     /// A channel that reconnects by itself has no other limit.
     pub connect_timeout: Duration,
+    pub received_bytes: Arc<AtomicUsize>,
 }
 
 impl Service<Uri> for Connector {
@@ -52,6 +54,7 @@ impl Service<Uri> for Connector {
         let lookup = self.lookup.clone();
         let resolved = self.resolved.take();
         let connect_timeout = self.connect_timeout;
+        let received_bytes = Arc::clone(&self.received_bytes);
         Box::pin(async move {
             let addresses = match resolved {
                 Some(addresses) => addresses,
@@ -65,17 +68,19 @@ impl Service<Uri> for Connector {
             // Otherwise the kernel accepts megabytes at once, and hides their progress. Some sandboxes lack the option.
             #[cfg(target_os = "linux")]
             let _ = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(32 << 10);
-            Ok(TokioIo::new(watched(stream, probes)))
+            Ok(TokioIo::new(watched(stream, probes, received_bytes)))
         })
     }
 }
 
-fn watched<S>(stream: S, probes: Weak<OnceLock<Channel>>) -> Watched<S, NodeSilence> {
-    Watched::new(stream, NodeSilence { probes, silent_from: Instant::now(), is_probing: false }, PROBE_AFTER)
+fn watched<S>(stream: S, probes: Weak<OnceLock<Channel>>, received_bytes: Arc<AtomicUsize>) -> Watched<S, NodeSilence> {
+    let silence = NodeSilence { probes, received_bytes, silent_from: Instant::now(), is_probing: false };
+    Watched::new(stream, silence, PROBE_AFTER)
 }
 
 pub(super) struct NodeSilence {
     probes: Weak<OnceLock<Channel>>,
+    received_bytes: Arc<AtomicUsize>,
     /// In the future while the buffers of a slow link may be draining.
     silent_from: Instant,
     is_probing: bool,
@@ -99,7 +104,8 @@ impl NodeSilence {
 impl SilencePolicy for NodeSilence {
     const WATCHES_FLUSH: bool = false;
 
-    fn record_read(&mut self, _: usize) {
+    fn record_read(&mut self, bytes: usize) {
+        self.received_bytes.fetch_add(bytes, Ordering::Relaxed);
         self.record_life(Duration::ZERO);
     }
 
@@ -126,7 +132,6 @@ impl SilencePolicy for NodeSilence {
 mod tests {
     use super::*;
     use std::io;
-    use std::sync::Arc;
     use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
     use tokio::time::sleep;
 
@@ -135,7 +140,7 @@ mod tests {
         for (pause_ms, expected) in [(0, 10), (100, 10 + 10), (8_000, 800 + 64 + 10)] {
             let (near, mut far) = duplex(1);
             let probes = Arc::default();
-            let mut socket = watched(near, Arc::downgrade(&probes));
+            let mut socket = watched(near, Arc::downgrade(&probes), Arc::default());
             let begun = Instant::now();
             let node = async {
                 for _ in 0..100 {
@@ -152,7 +157,7 @@ mod tests {
     async fn each_byte_from_the_node_is_a_sign_of_life_but_a_buffered_write_is_not() {
         let (near, mut far) = duplex(100);
         let probes = Arc::default();
-        let mut socket = watched(near, Arc::downgrade(&probes));
+        let mut socket = watched(near, Arc::downgrade(&probes), Arc::default());
         for _ in 0..10 {
             assert!(timeout(Duration::from_secs(9), socket.read_u8()).await.is_err());
             far.write_u8(0).await.unwrap();
@@ -169,7 +174,7 @@ mod tests {
     async fn a_socket_that_cannot_probe_waits_for_the_ping_of_the_node() {
         let (near, _far) = duplex(1);
         let begun = Instant::now();
-        assert!(watched(near, Weak::new()).read_u8().await.is_err());
+        assert!(watched(near, Weak::new(), Arc::default()).read_u8().await.is_err());
         assert_eq!(begun.elapsed().as_secs(), 40);
     }
 }

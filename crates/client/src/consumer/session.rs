@@ -14,6 +14,7 @@ use crate::proto::{self, ConsumeRequest, ConsumeResponse, LeaveRequest, RenewReq
 use crate::streams::hash_key_range;
 use crate::{Client, Connection, Error, ErrorKind, TrimGap, group_ref, stream_ref};
 use anabranch_proto::latest::{self, consume_response::Event as LatestEvent};
+use anabranch_runtime::transfer_time;
 use anabranch_types::HashKeyRange;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -343,11 +344,17 @@ impl Session {
     async fn next_message(&mut self, call: &mut Call) -> Result<Option<latest::ConsumeResponse>, Status> {
         let since = Instant::now();
         let short_limit = call.membership.borrow().1 / 3 + LATE_HEARTBEAT;
-        let message = if self.patience.covers(since) {
-            call.events.message().await
-        } else {
-            let late = |_| Err(Status::unavailable("the node's heartbeat is late"));
-            timeout_at(since + short_limit, call.events.message()).await.unwrap_or_else(late)
+        let message = loop {
+            let received_before = call.connection.received_bytes();
+            if let Ok(message) = timeout(short_limit, call.events.message()).await {
+                break message;
+            }
+
+            // A large event on a slow link keeps arriving.
+            let earned = transfer_time(call.connection.received_bytes().wrapping_sub(received_before));
+            if earned < short_limit / 2 && !self.patience.covers(since) {
+                break Err(Status::unavailable("the node's heartbeat is late"));
+            }
         };
         self.patience.note_wait(since, short_limit);
         message

@@ -28,9 +28,10 @@ use tonic::Status;
 
 /// How long the server retries a record before it returns the error to us.
 const SERVER_RETRY: Duration = Duration::from_secs(10);
-/// How long a call may owe a response before the producer tries another node. It exceeds [`SERVER_RETRY`].
+/// How long a call may owe a response before the producer tries another node, in addition to the time of its unconfirmed
+/// bytes. It exceeds [`SERVER_RETRY`].
 const SHORT_SILENCE: Duration = Duration::from_secs(13);
-/// The same with [`Patience`], in addition to the time of the call's unconfirmed bytes.
+/// The same with [`Patience`].
 const LONG_SILENCE: Duration = Duration::from_secs(30);
 /// The requests that wait for the connection. Each holds a record credit, and the server grants 10,000.
 const REQUESTS_MAX: usize = 1 << 20;
@@ -193,8 +194,8 @@ impl Driver {
     fn gives_up_at(&self) -> Option<Monotonic> {
         let since = self.silent_since?;
         let bytes = self.batcher.unanswered_bytes()?;
-        let limit = if self.patience.covers(since) { LONG_SILENCE + transfer_time(bytes) } else { SHORT_SILENCE };
-        Some(Monotonic::ZERO + (since - self.started) + limit)
+        let limit = if self.patience.covers(since) { LONG_SILENCE } else { SHORT_SILENCE };
+        Some(Monotonic::ZERO + (since - self.started) + limit + transfer_time(bytes))
     }
 
     fn end_silent_call(&mut self) {
