@@ -80,8 +80,9 @@ def calls_without_tls_are_signed(example, server):
     # The examples use their credentials if any endpoint has TLS.
     endpoints = f"{server.api},https://{free_address()}"
     assert _put(example, endpoints, session) == "records stored: 1\n"
-    logged, reported = _put(example, endpoints, ADMIN | {"AWS_SECRET_ACCESS_KEY": "wrong"}).split("\n", 1)
-    assert "have failed: 1" in logged and reported.startswith("InvalidSignatureException")
+    lines = _put(example, endpoints, ADMIN | {"AWS_SECRET_ACCESS_KEY": "wrong"}).splitlines()
+    # The library logs the failure from another thread, so that line may come later, or not before the exit.
+    assert any(line.startswith("InvalidSignatureException") for line in lines), lines
 
 
 def a_wrong_setting_is_named_with_its_remedy(example, server):

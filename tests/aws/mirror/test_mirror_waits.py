@@ -1,5 +1,7 @@
 """The mirror outlasts temporary errors, and fails at once for a wrong option."""
 
+import time
+
 import pytest
 from cluster import wait_until
 from mirroring import Mirror, Stream, ending
@@ -21,6 +23,21 @@ def a_page_of_an_ingress_is_an_error_only_at_the_start(source, target, mirror, k
         wait_until(lambda goal=goal: mirror.metric("retries_total") >= goal, "retries")
     proxy.page = None
     target.wait_for(source)
+
+
+@pytest.mark.slow
+def a_read_that_always_outlasts_the_first_timeout_completes(source, target, mirror, kinesis_proxy):
+    source.create(1).write()
+    proxy = kinesis_proxy(source.api)
+
+    def read(request, forward):
+        time.sleep(10)
+        return forward(request)
+
+    proxy.hooks["GetRecords"], mirror.source = read, proxy.api
+    mirror.follow()
+    target.wait_for(source)
+    assert mirror.metric('retries_total{side="source",reason="failed"}') > 0
 
 
 def the_limit_of_streams_in_creation_is_awaited_but_that_of_shards_is_not(source, target, mirror, kinesis_proxy):
