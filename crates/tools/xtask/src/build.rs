@@ -163,8 +163,8 @@ impl<'a> Builder<'a> {
     pub fn announce_rocksdb(&self) {
         let scripts = self.target.join(self.profile.folder()).join("build");
         let mut outputs = scripts.read_dir().into_iter().flatten().flatten();
-        if self.rocksdb.is_none() && !outputs.any(|entry| entry.path().join("out/librocksdb.a").is_file()) {
-            eprintln!("   compiling RocksDB first: about 15 minutes on two cores");
+        if self.rocksdb.is_none() && !outputs.any(|entry| entry.path().join("out/rocksdb/librocksdb.a").is_file()) {
+            eprintln!("   this build also compiles RocksDB, which takes about 5 minutes on two cores");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! RocksDB as a shared library, for all builds except releases. It is prebuilt, or else compiled once.
-//!
-//! The build script of `librocksdb-sys` compiles 340 files, and spends most of that time on the headers that they
-//! share. RocksDB also supports a unity build, in which one file includes many. This module runs that build.
+
+#[path = "../../../engine/store/build/units.rs"]
+mod units;
 
 use crate::conda;
 use crate::workspace::{self, Workspace};
@@ -11,7 +11,6 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 /// The version that `librocksdb-sys` bundles. The bindings come from the bundled headers, so the two must match.
@@ -21,26 +20,7 @@ const LIBRARY: &str = "librocksdb.so";
 const CODECS: &str = "lz4-zstd";
 /// The parts of Zstandard that RocksDB calls.
 const ZSTD_FOLDERS: [&str; 4] = ["common", "compress", "decompress", "dictBuilder"];
-/// Larger units save little more time, and need more memory.
-const FILES_PER_UNIT: usize = 30;
-/// A compiler needs up to 2 GB.
-const COMPILERS_MAX: usize = 4;
-/// What that build script defines on Linux, with the crate's features that we enable.
-const DEFINES: [&str; 12] = [
-    "NDEBUG",
-    "LZ4",
-    "ZSTD",
-    "HAVE_ALIGNED_NEW",
-    "HAVE_UINT128_EXTENSION",
-    "OS_LINUX",
-    "ROCKSDB_PLATFORM_POSIX",
-    "ROCKSDB_LIB_IO_POSIX",
-    "ROCKSDB_SCHED_GETCPU_PRESENT",
-    "ROCKSDB_AUXV_GETAUXVAL_PRESENT",
-    "ROCKSDB_FALLOCATE_PRESENT",
-    "ROCKSDB_RANGESYNC_PRESENT",
-];
-const CODE_FLAGS: [&str; 5] = ["-O2", "-w", "-fPIC", "-fno-semantic-interposition", "-fvisibility-inlines-hidden"];
+const CODE_FLAGS: [&str; 4] = ["-O2", "-fPIC", "-fno-semantic-interposition", "-fvisibility-inlines-hidden"];
 
 /// The directory of the library. With `None`, Cargo compiles its own.
 pub fn library(workspace: &Workspace) -> Option<PathBuf> {
@@ -94,20 +74,17 @@ fn write_units(workspace: &Workspace, work: &Path) -> anyhow::Result<Vec<PathBuf
         }
     }
 
-    let listing = fs::read_to_string(bundle.join("rocksdb_lib_sources.txt")).context("read RocksDB's file list")?;
-    // The crate has its own copy of that generated file.
-    let source = |file| if file == "util/build_version.cc" { "bundle/build_version.cc" } else { file };
-    let sources: Vec<&str> = listing.split_whitespace().map(source).collect();
-    let units = sources.chunks(FILES_PER_UNIT).map(|files| ("cc", files));
-    let zstd_sources = zstd_sources(work).context("list Zstandard's files")?;
-    let zstd_sources: Vec<&str> = zstd_sources.iter().map(String::as_str).collect();
+    let listing = fs::read_to_string(bundle.join(units::LISTING)).context("read RocksDB's file list")?;
+    let rocksdb_units = units::units(&listing).into_iter().map(|text| ("cc", text));
     // Zstandard's files reuse private names, so each is a unit.
-    let units = units.chain(zstd_sources.chunks(1).map(|file| ("c", file)));
+    let zstd_sources = zstd_sources(work).context("list Zstandard's files")?;
+    let zstd_units = zstd_sources.iter().map(|file| ("c", units::including(&[file])));
+    let lz4_unit = ("c", units::including(&["lz4.c", "lz4hc.c"]));
 
     let mut names = Vec::new();
-    for (number, (language, files)) in units.chain([("c", &["lz4.c", "lz4hc.c"][..])]).enumerate() {
+    for (number, (language, text)) in rocksdb_units.chain(zstd_units).chain([lz4_unit]).enumerate() {
         let name = PathBuf::from(format!("unit-{number}.{language}"));
-        fs::write(work.join(&name), files.iter().map(|file| format!("#include \"{file}\"\n")).collect::<String>())?;
+        fs::write(work.join(&name), text)?;
         names.push(name);
     }
     Ok(names)
@@ -138,22 +115,11 @@ fn package_folders<const N: usize>(workspace: &Workspace, names: [&str; N]) -> a
     folders.try_into().ok().with_context(|| format!("Cargo does not list all of {names:?}"))
 }
 
-fn compile(workspace: &Workspace, work: &Path, units: &[PathBuf]) -> anyhow::Result<()> {
-    let next = AtomicUsize::new(0);
-    let compile_next_units = || {
-        loop {
-            let number = next.fetch_add(1, Ordering::Relaxed);
-            let Some(unit) = units.get(number) else { return anyhow::Ok(()) };
-            eprintln!("   compiling RocksDB: part {} of {}", number + 1, units.len());
-            // After a failure, the other threads take no further unit.
-            workspace::run(compiler(workspace, unit).current_dir(work))
-                .inspect_err(|_| next.store(units.len(), Ordering::Relaxed))?;
-        }
-    };
-    let count = thread::available_parallelism().map_or(1, usize::from).min(COMPILERS_MAX);
-    thread::scope(|scope| {
-        let threads: Vec<_> = (0..count).map(|_| scope.spawn(compile_next_units)).collect();
-        threads.into_iter().try_for_each(|thread| thread.join().expect("compiling does not panic"))
+fn compile(workspace: &Workspace, work: &Path, files: &[PathBuf]) -> anyhow::Result<()> {
+    let jobs = thread::available_parallelism().map_or(1, usize::from);
+    units::compile_all(files.len(), jobs, |number| {
+        eprintln!("   compiling RocksDB: part {} of {}", number + 1, files.len());
+        workspace::run(compiler(workspace, &files[number]).current_dir(work))
     })
 }
 
@@ -163,12 +129,11 @@ fn compiler(workspace: &Workspace, unit: &Path) -> Command {
     if is_c {
         compiler.args(["-O3", "-w", "-fPIC", "-fno-semantic-interposition", "-DZSTD_DISABLE_ASM"]);
     } else {
-        compiler.args(CODE_FLAGS).args(["-std=c++20", "-include", "cstdint"]);
-        compiler.args(DEFINES.map(|name| format!("-D{name}")));
+        compiler.args(CODE_FLAGS).args(units::FLAGS);
+        compiler.args(units::DEFINES.iter().chain(&units::LINUX_DEFINES).map(|name| format!("-D{name}")));
     }
-    let includes =
-        ["bundle/rocksdb/include", "bundle/rocksdb", "bundle/rocksdb/third-party/gtest-1.8.1/fused-src", "lz4", "zstd"];
-    compiler.args(includes.map(|folder| format!("-I{folder}"))).arg("-c").arg(unit);
+    compiler.args(units::INCLUDES.map(|folder| format!("-Ibundle/{folder}")));
+    compiler.args(["-Ilz4", "-Izstd", "-c"]).arg(unit);
     compiler
 }
 
@@ -179,7 +144,7 @@ mod tests {
         let manifest = include_str!("../../../../Cargo.toml");
         let dependency = manifest.lines().find(|line| line.starts_with("rocksdb = ")).unwrap();
         for codec in ["bzip2", "lz4", "snappy", "zlib", "zstd"] {
-            let is_defined = super::DEFINES.contains(&codec.to_uppercase().as_str());
+            let is_defined = super::units::DEFINES.contains(&codec.to_uppercase().as_str());
             assert_eq!([is_defined, super::CODECS.contains(codec)], [dependency.contains(codec); 2], "{codec}");
         }
     }
