@@ -7,6 +7,7 @@ mod admin;
 mod agent;
 mod args;
 mod attachment;
+mod bench;
 mod channel;
 mod consumer;
 mod hints;
@@ -79,6 +80,8 @@ pub enum DataCommand {
     Channel(channel::ChannelArgs),
     /// Verify the records of a stream in object storage, or give up lost ones.
     Tier(tier::TierArgs),
+    /// Load a temporary stream, measure its latencies, and check that each record arrives once and in order.
+    Bench(bench::BenchArgs),
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -134,6 +137,7 @@ async fn run_data(command: DataCommand) -> anyhow::Result<()> {
         DataCommand::Consumer(args) => consumer::run(args).boxed_local().await,
         DataCommand::Queue(args) => queue::run(args).boxed_local().await,
         DataCommand::Channel(args) => channel::run(args).boxed_local().await,
+        DataCommand::Bench(args) => bench::run(args).boxed_local().await,
         DataCommand::Tier(args) => tier::run(args).boxed_local().await,
     }
 }

@@ -5,6 +5,8 @@ mod misread;
 mod pace;
 mod turns;
 
+pub(crate) use pace::is_throttled;
+
 use crate::lines::Lines;
 use crate::output::{counted, note, progress};
 use crate::rights::if_allowed;

@@ -24,6 +24,7 @@ mod state;
 mod stream;
 mod take_over;
 mod target;
+mod traffic;
 mod twin;
 
 pub use archive::verify_exports;
@@ -33,3 +34,4 @@ pub use login::{KeyOrigin, Login, LoginSource};
 pub use mirror::{Destination, Mirror, Options, Status};
 pub use source::Source;
 pub use stream::Stream;
+pub use traffic::PutFailure;

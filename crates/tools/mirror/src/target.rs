@@ -31,8 +31,8 @@ const ACTIVE_WAIT_MAX: Duration = Duration::from_secs(1800);
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct PutResponse {
-    records: Vec<PutResult>,
+pub(crate) struct PutResponse {
+    pub records: Vec<PutResult>,
 }
 
 #[derive(Default, Deserialize)]

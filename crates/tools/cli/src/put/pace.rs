@@ -89,7 +89,7 @@ pub(super) async fn report_throttling(client: &Client, producer: &Producer, bar:
     });
 }
 
-async fn is_throttled(client: &Client, stream: &str) -> bool {
+pub(crate) async fn is_throttled(client: &Client, stream: &str) -> bool {
     let Ok(connection) = client.connect().await else { return false };
     let loads = connection.streams().measure_shard_load(MeasureShardLoadRequest { stream: stream_ref(stream) }).await;
     loads.is_ok_and(|loads| loads.get_ref().shards.iter().any(|shard| shard.throttled_per_second > 0))
