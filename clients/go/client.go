@@ -1,4 +1,3 @@
-// Package anabranch has a producer and a consumer group worker. Other calls use the stubs in anabranch/anabranchv1.
 package anabranch
 
 import (
@@ -41,6 +40,10 @@ type Client struct {
 var endpointPattern = regexp.MustCompile(`^(https?://)?([\w.-]+|\[[\w:.]+\])(:\d{1,5})?/?$`)
 
 // Dial opens a connection for the generated stubs, to the first endpoint that responds. Close it after use.
+//
+// It waits up to 5 s for each endpoint in turn. The context can end that sooner, but does not limit the connection's
+// life. It fails if a setting is invalid or no endpoint responds, with the cause for each. The connection stays with
+// its endpoint, and its calls are not retried.
 func (c Client) Dial(ctx context.Context) (*grpc.ClientConn, error) {
 	if err := c.resolve(); err != nil {
 		return nil, err

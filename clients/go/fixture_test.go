@@ -3,6 +3,7 @@ package anabranch
 import (
 	"context"
 	"crypto/rand"
+	"flag"
 	"fmt"
 	"os"
 	"reflect"
@@ -20,6 +21,18 @@ type fixture struct {
 	client Client
 	conn   *grpc.ClientConn
 	stream string
+}
+
+// TestMain points the examples at the tests' node. An example cannot skip itself, so without a node they are left out
+// here.
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if endpoint := os.Getenv("ANABRANCH_TEST_ENDPOINT"); endpoint != "" {
+		os.Setenv("ANABRANCH_ENDPOINT", endpoint)
+	} else if flag.Lookup("test.skip").Value.String() == "" {
+		flag.Set("test.skip", "^Example")
+	}
+	m.Run()
 }
 
 func newFixture(t *testing.T, shards uint32) fixture {

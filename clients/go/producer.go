@@ -51,7 +51,10 @@ type Result struct {
 	failingSince  time.Time
 }
 
-// Wait returns the record's location, its *Error, or the context's error.
+// Wait blocks until the record is durable on a majority of its replicas, and returns its location.
+//
+// If the record has failed permanently, it returns an [*Error]. If the context ends first, it returns the context's
+// error. The record is still sent then, and Wait can be called again, from any goroutine.
 func (r *Result) Wait(ctx context.Context) (Stored, error) {
 	select {
 	case <-r.done:
@@ -89,7 +92,8 @@ type Producer struct {
 	flushes                  flushes
 }
 
-// NewProducer takes a stream's name or ARN. It connects at the first Put.
+// NewProducer takes a stream's name or ARN. It connects only at the first Put, so it does not block, and fails only for
+// an invalid option. Call [Producer.Close] before the program exits, or the buffered records are lost.
 func NewProducer(stream string, options ProducerOptions) (*Producer, error) {
 	if options.BufferBytes < 0 || options.RetryTimeout < 0 {
 		return nil, fmt.Errorf("BufferBytes %d and RetryTimeout %v must not be negative", options.BufferBytes, options.RetryTimeout)
@@ -112,10 +116,16 @@ func NewProducer(stream string, options ProducerOptions) (*Producer, error) {
 	return p, nil
 }
 
-// Put queues a copy of a record. It blocks while the buffer is full, and the context limits only that wait.
+// Put queues a copy of a record, and returns before it is sent. [Result.Wait] or [Producer.Flush] shows whether it was
+// stored. A record that fails does not stop later ones, even those with its key.
 //
-// After a permanent failure such as a missing stream, it returns that error until the cause has ended. It waits up to
-// 2 s to find that out.
+// It blocks while BufferBytes are in use, until earlier records have their results. That is how a throttled or
+// unavailable stream slows its producer. The context limits only that wait. If it ends, the error wraps the context's,
+// and the record is not queued. A queued record cannot be withdrawn.
+//
+// It also fails, and queues nothing, for a record of over 10 MiB, for a key that is not UTF-8, and after Close. After a
+// permanent failure such as a missing stream, it returns that [*Error] until the cause has ended. It waits up to 2 s to
+// find that out.
 func (p *Producer) Put(ctx context.Context, partitionKey string, data []byte) (*Result, error) {
 	return p.PutEntry(ctx, &pb.PutEntry{PartitionKey: partitionKey, Data: bytes.Clone(data)})
 }
@@ -157,9 +167,12 @@ func (p *Producer) PutEntry(ctx context.Context, entry *pb.PutEntry) (*Result, e
 	return result, nil
 }
 
-// Flush waits for the results of all earlier records. It returns the first failure since the last flush, or else that of a
-// record that it has waited for. If goroutines share the producer, another one's Flush can take an earlier failure, so
-// only Result.Wait is exact for them.
+// Flush sends the queued records at once, and blocks until all that were put before it have their results. In an
+// outage, that lasts until they time out, after about RetryTimeout. If the context ends first, the error wraps the
+// context's. The records are still sent then, and the next Flush reports their failures.
+//
+// It returns the first failure since the last flush, or else that of a record that it has waited for. If goroutines
+// share the producer, another one's Flush can take an earlier failure, so only [Result.Wait] is exact for them.
 func (p *Producer) Flush(ctx context.Context) error {
 	p.mutex.Lock()
 	defer p.mutex.Unlock()
@@ -171,8 +184,10 @@ func (p *Producer) Flush(ctx context.Context) error {
 	return p.flushes.report(flush)
 }
 
-// Close flushes and disconnects. The records that have no result when the context ends fail, so do not pass one that
-// a signal has already cancelled.
+// Close rejects further puts, blocks and fails as [Producer.Flush] does, and disconnects.
+//
+// If the context ends first, the records without a result fail with the code Closed, although those in flight may be
+// stored. So do not pass a context that a signal has already cancelled.
 func (p *Producer) Close(ctx context.Context) error {
 	p.mutex.Lock()
 	p.isClosed = true

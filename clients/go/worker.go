@@ -54,12 +54,18 @@ type Worker struct {
 	MaxWait time.Duration
 }
 
-// Run processes records until the context ends, a call fails permanently, or the handler fails. In each case it
-// checkpoints the records whose handler has succeeded, and leaves the group. It returns nil after a clean stop. It
-// returns the handler's error unchanged, and logs the shard and the sequence number.
+// Run joins the group, and blocks while it calls the handler with one record at a time. It keeps waiting while it has
+// no shard, and retries without a limit while no node responds.
 //
-// The handler's context ends one lease time after ctx, and at least ten seconds, so that a stop lets the current
-// call finish.
+// Cancel the context to stop it. The current call of the handler may finish: its own context ends only one lease time
+// later, and at least ten seconds. However Run ends, it then checkpoints the records whose handler has succeeded and
+// leaves the group, which takes up to 10 s. It returns nil after a clean stop, and otherwise one of these:
+//
+//   - The handler's error, unchanged. The log has the shard and the sequence number, and the next worker gets that
+//     record again.
+//   - An [*Error] for a permanent failure, such as a missing stream, a missing permission or DuplicateWorkerName.
+//   - The failure of the last checkpoint. The records since the previous one will repeat.
+//   - An error that names an invalid setting.
 func (w Worker) Run(ctx context.Context, handler func(context.Context, Record) error) error {
 	w.MaxWait = 0
 	return w.run(ctx, false, func(ctx context.Context, batch []Record) error { return handler(ctx, batch[0]) })

@@ -95,7 +95,11 @@ class Client:
             self._read_ca_file()
 
     def channel(self) -> grpc.Channel:
-        """Opens a channel for the generated stubs, to the first endpoint that responds. Close it after use."""
+        """Opens a channel for the generated stubs, to the first endpoint that responds. Close it after use.
+
+        It blocks for up to 5 s for each endpoint in turn, and raises `Error` with the cause for each if none responds.
+        The channel stays with its endpoint. Its calls are not retried, and have no time limit without a `timeout`.
+        """
         causes = []
         for endpoint in self.endpoints:
             channel = self._open(endpoint)

@@ -32,6 +32,8 @@ class Producer:
     """Stores each record once, in order for each partition key. Threads can share it.
 
     A record waits `linger` seconds for a batch, and fails after `retry_timeout` seconds of retries without progress.
+    Creating a producer does not block, because it connects at the first `put`. Close it, or use it in `with`, to learn
+    whether its last records were stored.
     """
 
     def __init__(
@@ -62,10 +64,17 @@ class Producer:
     def put(
         self, partition_key: str, data: bytes, *, explicit_hash_key: int | None = None, timeout: float | None = None
     ) -> Future[Stored]:
-        """Queues a record, and blocks while the buffer is full. The future's callbacks run in the producer's thread.
+        """Queues a record, and returns before it is sent. The future gets its durable location, or its `Error`.
 
-        After a permanent failure such as a missing stream, it raises that `Error` until the cause has ended. It waits up
-        to 2 s to find that out.
+        It blocks while `buffer_bytes` are in use, until earlier records have their results. That is how a throttled or
+        unavailable stream slows its producer. `timeout` limits only that wait. A queued record cannot be withdrawn, so
+        the future's `cancel` returns False. Its callbacks run in the producer's thread, and must not wait for it.
+
+        Raises, and queues nothing:
+            TimeoutError: The buffer is still full after `timeout` seconds.
+            Error: The producer is closed, or has had a permanent failure such as a missing stream. That error repeats
+                until its cause has ended, and `put` waits up to 2 s to find that out.
+            TypeError, ValueError: The key is no str, the data is not bytes, or both together exceed 10 MiB.
         """
         claim_process()
         if not isinstance(partition_key, str) or not isinstance(data, bytes):
@@ -105,9 +114,15 @@ class Producer:
         return record
 
     def flush(self, timeout: float | None = None) -> None:
-        """Waits for the results of all earlier records. Raises the first `Error` since the last flush.
+        """Sends the queued records at once, and blocks until all that were put before it have their results.
 
-        Whatever other threads flush, it raises the failure of a record that it has waited for, or that its thread has put.
+        In an outage, that lasts until they time out, after about `retry_timeout`.
+
+        Raises:
+            Error: The first failure since the last flush. Even if other threads flush too, it raises the failure of a
+                record that it has waited for, or that its own thread has put.
+            TimeoutError: Some records have no result after `timeout` seconds. They are still sent, as they are after a
+                KeyboardInterrupt, and the next flush reports their failures.
         """
         claim_process()
         outbox = self._outbox
@@ -121,7 +136,11 @@ class Producer:
                 raise error
 
     def close(self, timeout: float | None = None) -> None:
-        """Flushes and disconnects. The records that have no result after `timeout` fail."""
+        """Rejects further puts, blocks and raises as `flush` does, and disconnects. A signal handler may call it.
+
+        After `timeout` seconds, the records without a result fail with the code `Closed`, although those in flight may
+        be stored. The end of a `with` block sets no timeout, except for 5 s after a KeyboardInterrupt.
+        """
         if is_forked():
             return
         with self._outbox.changed:

@@ -79,10 +79,17 @@ class Worker:
         self._stream = stream
 
     def run(self, handler: Callable[[Record], object]) -> None:
-        """Processes records until `stop`, a permanent `Error`, or an exception from the handler, which it raises.
+        """Joins the group, and blocks while it calls `handler` with one record at a time. A worker runs only once.
 
-        In each case it checkpoints the records whose handler has returned, and leaves the group. A note on the
-        handler's exception names the shard and the sequence number.
+        It keeps waiting while it has no shard, and retries without a limit while no node responds. `stop` ends it.
+        However it ends, it checkpoints the records whose handler has returned and leaves the group, within 10 s.
+        A KeyboardInterrupt ends it too, but the interrupted call of the handler repeats in the next worker.
+
+        Raises:
+            Exception: The handler's own, with a note that names the shard and the sequence number. The next worker gets
+                that record again.
+            Error: A permanent failure, such as a missing stream, a missing permission or `DuplicateWorkerName`. Or the
+                last checkpoint has failed, and the records since the previous one will repeat.
         """
         keeper = self._keeper
         size = BatchSize(self._request.max_records, self._request.max_records, self._max_call_time)
@@ -115,7 +122,10 @@ class Worker:
         self._run(process, size, self._max_wait)
 
     def stop(self) -> None:
-        """Lets `run` return after the current call of the handler. Any thread or signal handler may call it."""
+        """Lets `run` return after the current call of the handler, which it does not interrupt.
+
+        It does not wait for that. Any thread, the handler itself or a signal handler may call it.
+        """
         self._membership.stop()
 
     def _run(self, process: Callable[[Lease, list[Record], Position], None], size: BatchSize, max_wait: float) -> None:

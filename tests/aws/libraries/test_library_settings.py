@@ -127,7 +127,9 @@ def _go_test(node, *flags):
 
 
 def the_go_library_passes_its_short_tests(node):
-    assert _go_test(node, "-short").count("--- SKIP") == 1
+    output = _go_test(node, "-short")
+    assert output.count("--- SKIP") == 1
+    assert "--- PASS: ExampleWorker_Run " in output
 
 
 @pytest.mark.slow
