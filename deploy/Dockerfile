@@ -16,18 +16,21 @@ WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target \
     cargo build --release --locked --package anabranch-server \
-    && install -D -m 644 -t /dist LICENSE NOTICE \
+    && install -D -m 644 -t /dist LICENSE NOTICE CHANGELOG.md README.md SECURITY.md \
+    && cp -R docs /dist \
     && deploy/packages/licenses.py >/dist/THIRD-PARTY-LICENSES \
     && strip --strip-debug -o /dist/anabranch target/release/anabranch
 
 FROM scratch AS prebuilt
 # The patterns let DIR hold only the binary.
-COPY anabranch *LICENSE* NOTICE* /dist/
+COPY anabranch *LICENSE* NOTICE* *.md /dist/
+COPY doc[s] /dist/docs/
 
 # For `cargo xtask release assemble`, whose context has an unpacked archive for each architecture.
 FROM scratch AS archives
 ARG TARGETARCH
-COPY ${TARGETARCH}/anabranch ${TARGETARCH}/*LICENSE* ${TARGETARCH}/NOTICE /dist/
+COPY ${TARGETARCH}/anabranch ${TARGETARCH}/*LICENSE* ${TARGETARCH}/NOTICE ${TARGETARCH}/*.md /dist/
+COPY ${TARGETARCH}/docs /dist/docs/
 
 FROM ${BINARY} AS binary
 

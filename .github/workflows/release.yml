@@ -19,14 +19,13 @@ jobs:
   full:
     uses: ./.github/workflows/full.yml
 
-  build:
+  linux:
     strategy:
       fail-fast: false
       matrix:
         include:
           - { platform: linux-x86_64, runner: ubuntu-24.04 }
           - { platform: linux-aarch64, runner: ubuntu-24.04-arm }
-          - { platform: macos-arm64, runner: macos-15 }
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 180
     steps:
@@ -34,7 +33,6 @@ jobs:
         with:
           persist-credentials: false
       - uses: azure/setup-helm@v5
-        if: runner.os == 'Linux'
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - run: cargo xtask release build
       - uses: actions/upload-artifact@v7
@@ -43,8 +41,27 @@ jobs:
           path: target/dist
           if-no-files-found: error
 
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 180
+    continue-on-error: true
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+      - run: cargo xtask release build
+      - uses: actions/upload-artifact@v7
+        with:
+          name: macos-arm64
+          path: target/dist
+          if-no-files-found: error
+
   assemble:
-    needs: [check, full, build]
+    needs: [check, full, linux, macos]
+    # It waits for macOS, and continues without that archive after a failure or a timeout.
+    if: >-
+      !cancelled() && needs.check.result == 'success' && needs.full.result == 'success' && needs.linux.result == 'success'
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:

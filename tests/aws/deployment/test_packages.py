@@ -1,7 +1,9 @@
 """The files of `cargo xtask dist`, built from the binary under test."""
 
 import os
+import re
 import shutil
+import sys
 from pathlib import Path
 
 import node as nodes
@@ -91,13 +93,35 @@ def the_archive_has_a_stripped_binary_and_the_licences(dist, version, tmp_path):
         assert expected in licences
 
 
+def the_wheel_installs_a_working_binary_and_claims_no_more_than_auditwheel_allows(dist, version, tmp_path):
+    [wheel] = dist.glob("*.whl")
+    programs.run(sys.executable, "-m", "pip", "install", "--no-index", "--prefix", tmp_path, wheel)
+    assert programs.run(tmp_path / "bin/anabranch", "--version").stdout.split()[:2] == ["anabranch", version]
+    assert "Tokio Contributors" in next(tmp_path.rglob("THIRD-PARTY-LICENSES")).read_text()
+    assert wheel.name.endswith(f"-py3-none-{programs.audited_tag(wheel)}.whl")
+
+
+def each_package_has_the_pages_that_errors_and_alerts_cite(dist, root, tmp_path):
+    texts = (root / "usr/bin/anabranch").read_bytes() + (programs.ROOT / "deploy/prometheus/alerts.yaml").read_bytes()
+    cited = {page.decode() for page in re.findall(rb"docs/[a-z0-9/-]+\.md", texts)}
+    assert "docs/operations/runbook.md" in cited
+
+    programs.run("tar", "--extract", "--file", *dist.glob("*.tar.gz"), cwd=tmp_path)
+    programs.run(sys.executable, "-m", "zipfile", "--extract", *dist.glob("*.whl"), tmp_path / "wheel")
+    [archive] = tmp_path.glob("anabranch-*")
+    [wheel] = tmp_path.glob("wheel/*.data/data/share/doc/anabranch")
+    for folder in (archive, wheel, root / "usr/share/doc/anabranch"):
+        for page in [*cited, "CHANGELOG.md", "docs/images/console.png"]:
+            assert (folder / page).read_bytes() == (programs.ROOT / page).read_bytes(), folder / page
+
+
 def the_chart_names_the_version_of_the_binary(dist, version):
     assert f"appVersion: {version}\n" in programs.run(programs.helm(), "show", "chart", *dist.glob("*.tgz")).stdout
 
 
-def the_checksums_cover_all_three_packages(dist):
+def the_checksums_cover_all_packages(dist):
     checked = programs.run("sha256sum", "--check", "SHA256SUMS", cwd=dist).stdout.splitlines()
-    assert sorted(line.rsplit(".", 1)[1] for line in checked) == ["deb: OK", "gz: OK", "tgz: OK"]
+    assert sorted(line.rsplit(".", 1)[1] for line in checked) == ["deb: OK", "gz: OK", "tgz: OK", "whl: OK"]
 
 
 def a_binary_of_another_version_is_rejected(tmp_path):

@@ -3,6 +3,7 @@
 import fcntl
 import functools
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -51,6 +52,20 @@ def helm():
 
 def weed():
     return _find("weed", f"seaweedfs-{SEAWEEDFS_VERSION}", "bin", "micromamba", _install_from_conda)
+
+
+def skopeo():
+    return _find("skopeo", "skopeo-1.22.0", "bin", "micromamba", _install_from_conda)
+
+
+def registry():
+    return _find("docker-registry", "docker-registry", "usr/bin", "apt-get", _install_from_debian)
+
+
+def audited_tag(wheel):
+    """The most portable platform tag that auditwheel allows for the wheel's contents."""
+    auditwheel = _find("bin/auditwheel", "auditwheel-6.8.2", ".", sys.executable, _install_auditwheel)
+    return re.search(r'platform\s+tag:\s+"(\w+)"', run(auditwheel, "show", wheel).stdout)[1]
 
 
 def rocksdb_library():
@@ -136,6 +151,17 @@ def _install_moto(prefix):
     """An environment of its own, with only what its server needs for Kinesis and DynamoDB."""
     run(sys.executable, "-m", "venv", prefix)
     run(prefix / "bin/pip", "install", prefix.name.replace("-", "[dynamodb]=="), "flask==3.1.3", "flask-cors==6.0.5")
+
+
+def _install_auditwheel(prefix):
+    run(sys.executable, "-m", "venv", prefix)
+    run(prefix / "bin/pip", "install", prefix.name.replace("-", "=="), "packaging==26.3", "pyelftools==0.33")
+
+
+def _install_from_debian(prefix):
+    """The prefix is named after the package."""
+    prefix.mkdir(exist_ok=True)
+    _unpack(prefix.name, prefix)
 
 
 def _install_opentelemetry(prefix):

@@ -22,6 +22,8 @@ usage: cargo xtask <command>
   release build         build this platform's packages; on Linux with Docker, for glibc 2.28
   release assemble      collect target/platforms into target/dist, and add a two-architecture image
   release draft         attach the assembled files to a draft release on GitHub
+  release publish DIR REPOSITORY
+                        push the image and the chart of the release in DIR to a container registry
   bench turns           compare the CPU time of two servers for the same work, also on a busy machine
   bench quick           measure throughput, latency and CPU on one and three nodes (30 minutes)
   bench compare         the same against ferrokinesis, JetStream and Kafka (over 2 hours; alias: full)
@@ -91,6 +93,7 @@ pub enum Command {
     ReleaseBuild,
     ReleaseAssemble,
     ReleaseDraft,
+    ReleasePublish { folder: String, repository: String },
     Bench { what: bench::Suite, options: bench::Options },
     BenchScript { path: &'static str },
     BenchScale { options: bench::Options },
@@ -138,6 +141,9 @@ impl Command {
             ["release", "build"] => Ok(Command::ReleaseBuild),
             ["release", "assemble"] => Ok(Command::ReleaseAssemble),
             ["release", "draft"] => Ok(Command::ReleaseDraft),
+            ["release", "publish", folder, repository] => {
+                Ok(Command::ReleasePublish { folder: (*folder).to_owned(), repository: (*repository).to_owned() })
+            }
             ["bench", name] if let Some(&(_, path)) = BENCH_SCRIPTS.iter().find(|script| script.0 == *name) => {
                 Ok(Command::BenchScript { path })
             }
@@ -197,6 +203,7 @@ impl Command {
             Command::ReleaseBuild => release::build(workspace),
             Command::ReleaseAssemble => release::assemble(workspace),
             Command::ReleaseDraft => release::draft(workspace),
+            Command::ReleasePublish { folder, repository } => release::publish(workspace, &folder, &repository),
             Command::Bench { what, options } => bench::bench(workspace, what, options),
             Command::BenchScale { options } => bench::scale::run(workspace, options),
             Command::BenchTier { options } => bench::tier::run(workspace, options),
@@ -263,9 +270,9 @@ mod tests {
 
     #[test]
     fn every_command_of_the_usage_is_understood() {
-        for line in USAGE.lines().filter(|line| line.starts_with("  ") && !line.starts_with("    --")) {
+        for line in USAGE.lines().filter(|line| line.starts_with("  ") && !line.starts_with("    ")) {
             let words: Vec<&str> = line.split_whitespace().take_while(|word| !word.starts_with('[')).collect();
-            let known = (1..=2.min(words.len())).any(|count| parse(&words[..count].join(" ")).is_ok());
+            let known = (1..=words.len()).any(|count| parse(&words[..count].join(" ")).is_ok());
             assert!(known, "{line}");
         }
     }

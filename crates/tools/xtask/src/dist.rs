@@ -1,4 +1,4 @@
-//! `cargo xtask dist [--server PATH]`: the release archive, the `.deb`, the chart package and their checksums.
+//! `cargo xtask dist [--server PATH]`: the release archive, the `.deb`, the wheel, the chart package and their checksums.
 
 use crate::build::{Builder, Profile};
 use crate::conda;

@@ -1,9 +1,13 @@
-//! `cargo xtask release STEP`: the steps of `.github/workflows/release.yml`.
+//! `cargo xtask release STEP`: the steps of `release.yml` and `publish.yml` in `.github/workflows`.
+
+mod publish;
+
+pub use publish::publish;
 
 use crate::dist;
 use crate::workspace::{self, Workspace};
 use anyhow::{Context, ensure};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -33,19 +37,14 @@ pub fn build(workspace: &Workspace) -> anyhow::Result<()> {
 /// Collects the packages of all platforms in [`dist::FOLDER`], and adds the image and the checksums.
 ///
 /// # Errors
-/// When a package is missing, or the image cannot be built.
+/// When a package for Linux is missing, or the image cannot be built.
 pub fn assemble(workspace: &Workspace) -> anyhow::Result<()> {
     let out = workspace.root().join(dist::FOLDER);
-    fs::create_dir_all(&out).with_context(|| format!("create {}", out.display()))?;
-    for (platform, name) in packages() {
-        let source = workspace.root().join(PLATFORMS).join(platform).join(&name);
-        fs::copy(&source, out.join(&name)).with_context(|| {
-            format!("copy {}, which `cargo xtask release build` creates on {platform}", source.display())
-        })?;
-    }
+    let mut files = collect(&workspace.root().join(PLATFORMS), &out)?;
     build_image(workspace, &out)?;
+    files.push(image(VERSION));
 
-    let checksums = workspace::stdout_of(workspace.command("sha256sum").current_dir(&out).args(files()))?;
+    let checksums = workspace::stdout_of(workspace.command("sha256sum").current_dir(&out).args(files))?;
     fs::write(out.join(CHECKSUMS), checksums).context("write the checksums")
 }
 
@@ -54,11 +53,15 @@ pub fn assemble(workspace: &Workspace) -> anyhow::Result<()> {
 /// # Errors
 /// When a file or the version's tag is missing, or `gh` may not create releases.
 pub fn draft(workspace: &Workspace) -> anyhow::Result<()> {
+    let folder = workspace.root().join(dist::FOLDER);
+    let files = listed_files(&folder)?;
+
     let mut gh = workspace.command("gh");
-    gh.current_dir(workspace.root().join(dist::FOLDER));
+    gh.current_dir(folder);
     gh.args(["release", "create", &format!("v{VERSION}"), "--draft", "--verify-tag"]);
     gh.args(["--title", &format!("Anabranch {VERSION}"), "--notes", "CHANGELOG.md lists the changes."]);
-    workspace::run(gh.args(files()).arg(CHECKSUMS))
+    gh.args(VERSION.contains('-').then_some("--prerelease"));
+    workspace::run(gh.args(files.iter().map(|(name, _)| name)).arg(CHECKSUMS))
 }
 
 fn check_tag(reference: &str) -> anyhow::Result<()> {
@@ -80,30 +83,64 @@ fn build_image(workspace: &Workspace, out: &Path) -> anyhow::Result<()> {
     let mut docker = workspace.command("docker");
     docker.args(["buildx", "build", "--file", "deploy/Dockerfile", "--build-arg", "BINARY=archives"]);
     docker.args(["--platform", &platforms, "--tag", &format!("anabranch:{VERSION}")]);
-    workspace::run(docker.args(["--output", &format!("type=oci,dest={}/{}", dist::FOLDER, image()), SCRATCH]))
+    workspace::run(docker.args(["--output", &format!("type=oci,dest={}/{}", dist::FOLDER, image(VERSION)), SCRATCH]))
 }
 
-/// The files of `deploy/packages/build`, each with the platform that supplies it.
-fn packages() -> Vec<(&'static str, String)> {
-    let chart = (LINUX[0].0, format!("anabranch-{VERSION}.tgz"));
-    let mut packages = vec![chart, (MACOS, archive(MACOS))];
+/// Copies the files of `deploy/packages/build` from each platform's folder to `out`, and returns their names.
+fn collect(platforms: &Path, out: &Path) -> anyhow::Result<Vec<String>> {
+    let mut sources = vec![platforms.join(LINUX[0].0).join(chart(VERSION))];
     for (platform, architecture) in LINUX {
-        packages.push((platform, archive(platform)));
-        packages.push((platform, format!("anabranch_{}_{architecture}.deb", VERSION.replacen('-', "~", 1))));
+        let folder = platforms.join(platform);
+        sources.push(folder.join(archive(platform)));
+        sources.push(folder.join(format!("anabranch_{}_{architecture}.deb", VERSION.replacen('-', "~", 1))));
+        sources.push(wheel_in(&folder)?);
     }
-    packages
+    let macos = platforms.join(MACOS).join(archive(MACOS));
+    if macos.is_file() {
+        sources.push(macos);
+    } else {
+        // GitHub shows a line with this prefix in the summary of the run.
+        println!("::warning::{} is missing, so this release is only for Linux", archive(MACOS));
+    }
+
+    fs::create_dir_all(out).with_context(|| format!("create {}", out.display()))?;
+    let mut names = Vec::new();
+    for source in sources {
+        let name = source.file_name().context("a package has a name")?;
+        fs::copy(&source, out.join(name))
+            .with_context(|| format!("copy {}, which `cargo xtask release build` creates", source.display()))?;
+        names.push(name.to_string_lossy().into_owned());
+    }
+    Ok(names)
 }
 
-fn files() -> impl Iterator<Item = String> {
-    packages().into_iter().map(|(_, name)| name).chain([image()])
+/// The name of a wheel depends on the libraries that its binary needs.
+fn wheel_in(folder: &Path) -> anyhow::Result<PathBuf> {
+    let mut paths = folder.read_dir().into_iter().flatten().flatten().map(|entry| entry.path());
+    paths
+        .find(|path| path.extension().is_some_and(|ending| ending == "whl"))
+        .with_context(|| format!("{} lacks the wheel that `cargo xtask release build` creates", folder.display()))
+}
+
+/// The name and the checksum of each file of the assembled release in `folder`.
+fn listed_files(folder: &Path) -> anyhow::Result<Vec<(String, String)>> {
+    let path = folder.join(CHECKSUMS);
+    let text = fs::read_to_string(&path)
+        .with_context(|| format!("read {}, which `cargo xtask release assemble` creates", path.display()))?;
+    let lines = text.lines().filter_map(|line| line.split_once("  "));
+    Ok(lines.map(|(checksum, name)| (name.to_owned(), checksum.to_owned())).collect())
 }
 
 fn archive(platform: &str) -> String {
     format!("anabranch-{VERSION}-{platform}.tar.gz")
 }
 
-fn image() -> String {
-    format!("anabranch-{VERSION}-image.tar")
+fn chart(version: &str) -> String {
+    format!("anabranch-{version}.tgz")
+}
+
+fn image(version: &str) -> String {
+    format!("anabranch-{version}-image.tar")
 }
 
 #[cfg(test)]
@@ -111,7 +148,8 @@ mod tests {
     use super::*;
     use crate::command::Command;
 
-    const WORKFLOW: &str = include_str!("../../../../.github/workflows/release.yml");
+    const RELEASE: &str = include_str!("../../../../.github/workflows/release.yml");
+    const PUBLISH: &str = include_str!("../../../../.github/workflows/publish.yml");
 
     #[test]
     fn only_the_tag_of_another_version_is_rejected() {
@@ -121,14 +159,49 @@ mod tests {
         assert!(check_tag("refs/tags/v0.0.1").unwrap_err().to_string().contains(VERSION));
     }
 
+    fn steps(workflow: &str) -> Vec<Command> {
+        let lines = workflow.lines().filter_map(|line| line.split_once("run: cargo xtask "));
+        lines.map(|(_, words)| Command::parse(words.split(' ').map(str::to_owned)).unwrap()).collect()
+    }
+
     #[test]
-    fn the_workflow_builds_every_platform_and_runs_the_steps_in_order() {
-        for (platform, _) in packages() {
-            assert!(WORKFLOW.contains(&format!("platform: {platform},")), "{platform}");
+    fn the_workflows_build_every_platform_and_run_the_steps_in_order() {
+        for (platform, _) in LINUX {
+            assert!(RELEASE.contains(&format!("platform: {platform},")), "{platform}");
         }
-        let lines = WORKFLOW.lines().filter_map(|line| line.split_once("run: cargo xtask "));
-        let steps: Vec<Command> =
-            lines.map(|(_, words)| Command::parse(words.split(' ').map(str::to_owned)).unwrap()).collect();
-        assert_eq!(steps, [Command::ReleaseBuild, Command::ReleaseAssemble, Command::ReleaseDraft]);
+        assert!(RELEASE.contains(&format!("name: {MACOS}\n")));
+        let expected = [Command::ReleaseBuild, Command::ReleaseBuild, Command::ReleaseAssemble, Command::ReleaseDraft];
+        assert_eq!(steps(RELEASE), expected);
+        assert!(matches!(steps(PUBLISH)[..], [Command::ReleasePublish { .. }]));
+    }
+
+    #[test]
+    fn a_release_needs_every_package_for_linux_and_none_for_macos() {
+        let scratch = tempfile::tempdir().unwrap();
+        let platforms = scratch.path().join("platforms");
+        let out = scratch.path().join("out");
+        let create = |platform: &str, name: String| {
+            fs::create_dir_all(platforms.join(platform)).unwrap();
+            fs::write(platforms.join(platform).join(&name), platform).unwrap();
+            platforms.join(platform).join(name)
+        };
+        let mut required = vec![create(LINUX[0].0, chart(VERSION))];
+        for (platform, architecture) in LINUX {
+            required.push(create(platform, archive(platform)));
+            required.push(create(platform, format!("anabranch_{}_{architecture}.deb", VERSION.replace('-', "~"))));
+            required.push(create(platform, format!("anabranch-{architecture}.whl")));
+        }
+        assert_eq!(collect(&platforms, &out).unwrap().len(), required.len());
+
+        create(MACOS, archive(MACOS));
+        assert!(collect(&platforms, &out).unwrap().contains(&archive(MACOS)));
+        assert_eq!(fs::read_to_string(out.join(archive(MACOS))).unwrap(), MACOS);
+
+        for path in required {
+            fs::remove_file(&path).unwrap();
+            let error = collect(&platforms, &out).unwrap_err().to_string();
+            assert!(error.contains(path.parent().unwrap().to_str().unwrap()), "{error}");
+            fs::write(path, "").unwrap();
+        }
     }
 }
