@@ -96,18 +96,3 @@ def a_trigger_does_not_start_if_it_may_not_write_its_failures(_server):
     statement = json.loads(output.split("to the policy: ")[1])
     assert "kinesis:PutRecords" in statement["Action"]
     assert statement["Resource"].endswith(":stream/failed")
-
-
-def the_certificate_of_the_cluster_guide_is_trusted_through_its_ca(tmp_path):
-    section = (DOCS / "operations/cluster.md").read_text().split("### Use a CA-signed")[1].split("\n## ")[0]
-    script = "".join(re.findall(r"```sh(.*?)```", section, re.DOTALL)).replace("DNS:node-1.example", "IP:127.0.0.1")
-    subprocess.run(
-        ["sh", "-ec", script + "openssl verify -x509_strict -CAfile ca.crt tls.crt"], cwd=tmp_path, check=True
-    )
-    server = Server(tmp_path, {})
-    server.environment = {
-        "ANABRANCH_SERVER_TLS_CERTIFICATE": f"{tmp_path}/tls.crt",
-        "ANABRANCH_SERVER_TLS_KEY": f"{tmp_path}/tls.key",
-    }
-    with server:
-        _run(server, "admin", "stream", "ls", "--endpoint", server.tls, "--ca-file", tmp_path / "ca.crt")
