@@ -262,6 +262,8 @@ class Cluster:
             node.binary(), "dev", "--nodes", str(nodes), "--listen", "127.0.0.1:0",
             "--groups", str(self.groups), "--data-dir", str(self.directory / "nodes"), *arguments,
         ]  # fmt: skip
+        if "--log-filter" not in arguments:
+            command += ["--log-filter", "info,openraft=error"]
         self.parent = subprocess.Popen(
             command, stdout=subprocess.PIPE, stderr=self.log, text=True, env=node.clean_environment()
         )

@@ -18,9 +18,9 @@ pub use variables::unused_variables;
 
 use crate::config::{
     Access, CallLimits, ClusterStart, ConfigError, ConfigOverrides, DATA_DIR_DEFAULT, DRAIN_TIMEOUT_DEFAULT,
-    DataDirChoice, Environment, GROUPS_DEFAULT, HostPort, InvalidPeerSecret, KeyFileChoice, LISTEN_DEFAULT,
-    LOG_FILTER_DEFAULT, LogConfig, MemoryConfig, NodeConfig, PeerSecret, QuotaConfig, SECRET_VARIABLE, ShardLimits,
-    StorageConfig, StreamSpec, TLS_LISTEN_DEFAULT, TelemetryConfig, default_name, expand_home, parse_roles,
+    DataDirChoice, Environment, GROUPS_DEFAULT, HostPort, InvalidPeerSecret, KeyFileChoice, LISTEN_DEFAULT, LogConfig,
+    MemoryConfig, NodeConfig, PeerSecret, QuotaConfig, SECRET_VARIABLE, ShardLimits, StorageConfig, StreamSpec,
+    TLS_LISTEN_DEFAULT, TelemetryConfig, default_name, expand_home, parse_roles,
 };
 use anabranch_catalog::{FEATURE_LEVEL, NodeRoles};
 use anabranch_gateway::CallsPerSecond;
@@ -167,9 +167,10 @@ pub struct ClusterArgs {
 
 #[derive(Debug, Clone, Args)]
 pub struct TelemetryArgs {
-    /// Log filter: a comma-separated list of LEVEL or TARGET=LEVEL. Logs go to stderr.
-    #[arg(long, env = "ANABRANCH_LOG_FILTER", value_name = "FILTER", default_value = LOG_FILTER_DEFAULT)]
-    pub log_filter: LogFilter,
+    /// Log filter: a comma-separated list of LEVEL or TARGET=LEVEL. Logs go to stderr [default: info,openraft=error;
+    /// the nodes of --nodes log only warnings and errors].
+    #[arg(long, env = "ANABRANCH_LOG_FILTER", value_name = "FILTER")]
+    pub log_filter: Option<LogFilter>,
     /// Log format: text or json.
     #[arg(long, env = "ANABRANCH_LOG_FORMAT", value_name = "FORMAT", default_value_t = LogFormat::Text)]
     pub log_format: LogFormat,
@@ -259,7 +260,7 @@ impl DevArgs {
             storage: StorageConfig::default(),
             memory: MemoryConfig::default_within(memory_limit),
             telemetry: TelemetryConfig {
-                log_filter: self.telemetry.log_filter,
+                log_filter: self.telemetry.log_filter.unwrap_or_else(|| TelemetryConfig::default().log_filter),
                 log_format: self.telemetry.log_format,
                 otlp_endpoint: self.telemetry.otlp_endpoint,
             },

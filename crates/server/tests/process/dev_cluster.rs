@@ -2,7 +2,7 @@
 
 use crate::harness::cluster::Cluster;
 use crate::harness::http::get;
-use crate::harness::node::Node;
+use crate::harness::node::{self, Node};
 use rustix::process::Signal;
 use std::net::TcpListener;
 use std::path::Path;
@@ -10,7 +10,7 @@ use std::path::Path;
 #[test]
 fn a_parent_prints_its_nodes_addresses_and_drains_them() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
-    let mut cluster = Cluster::start(&scratch.path().join("data"), 1, &[]);
+    let mut cluster = Cluster::start(&scratch.path().join("data"), 1, &["--log-filter", "info,openraft=error"]);
     let [node] = &cluster.ready(1)[..] else { unreachable!("the cluster has one node") };
     assert_eq!((node.id, get(node.api, "/health/ready").0), (1, 200));
     assert!(Path::new(&node.data).is_absolute() && node.data.ends_with("/data/node-1"), "{}", node.data);
@@ -20,6 +20,22 @@ fn a_parent_prints_its_nodes_addresses_and_drains_them() {
     assert_eq!((end.code, end.stdout.as_str()), (Some(0), ""), "{}", end.stderr);
     assert!(end.stderr.lines().any(|line| line.starts_with("[node 1] ")), "its log is passed on: {}", end.stderr);
     node.wait_until_gone();
+}
+
+#[test]
+fn nodes_log_only_warnings_and_errors_unless_a_filter_is_set() {
+    for (filter, logs_info) in [(None, false), (Some(""), false), (Some("info,openraft=error"), true)] {
+        let scratch = tempfile::tempdir().expect("a temporary directory");
+        let mut command = node::dev(scratch.path(), &["--nodes", "1"]);
+        command.envs(filter.map(|filter| ("ANABRANCH_LOG_FILTER", filter)));
+        let mut cluster = Cluster(Node::start_by(&mut command));
+        cluster.ready(1);
+        cluster.signal(Signal::TERM);
+
+        let log = cluster.end().stderr;
+        let is_info_of_node = |line: &str| line.starts_with("[node 1] ") && line.contains(r#""level":"INFO""#);
+        assert_eq!(log.lines().any(is_info_of_node), logs_info, "{filter:?}: {log}");
+    }
 }
 
 #[test]

@@ -12,6 +12,9 @@ use anabranch_catalog::{COPIES, PlacementOptions};
 use anabranch_runtime::Random;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The nodes share one terminal, where the usual filter would bury their addresses under more than a hundred lines.
+const QUIET_LOG_FILTER: &str = "warn,openraft=error,anabranch_audit=off";
+
 /// The nodes of a local cluster and its locked directory.
 #[derive(Debug)]
 pub(super) struct ClusterPlan {
@@ -24,6 +27,8 @@ pub(super) struct ClusterPlan {
     streams: Vec<StreamSpec>,
     /// Replaces the default number of groups, so that the cluster creates none after its ready line.
     first_groups: Option<u32>,
+    /// Whether the user chose no log filter.
+    is_quiet: bool,
     program: String,
     variables: Vec<String>,
     shared_args: SharedArgs,
@@ -51,6 +56,7 @@ impl ClusterPlan {
             uses_ports_file: ports.has_free(),
             streams: args.streams.clone(),
             first_groups: adds_groups.then(|| u32::from(nodes) * PlacementOptions::default().groups_per_node),
+            is_quiet: args.telemetry.log_filter.is_none(),
             program,
             variables: own_variables(),
             shared_args,
@@ -73,13 +79,17 @@ impl ClusterPlan {
         }
     }
 
-    /// The command for this launch. It may also bootstrap the cluster and create streams.
+    /// The command for this launch. It may also bootstrap the cluster, create streams and log less.
     pub(super) fn launch_command(&self, number: u8, bootstraps: bool, creates_streams: bool) -> StartCommand {
-        let command = match (bootstraps, self.first_groups) {
+        let mut command = match (bootstraps, self.first_groups) {
             (true, Some(groups)) => self.command(number).with("--groups", groups.to_string()),
             (true, None) => self.command(number),
             (false, _) => self.start_command(number),
         };
+        if self.is_quiet {
+            command = command.with("--log-filter", QUIET_LOG_FILTER.to_owned());
+        }
+
         let streams = self.streams();
         match creates_streams && !streams.is_empty() {
             true => command.with("--stream", streams),

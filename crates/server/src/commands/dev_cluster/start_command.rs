@@ -2,7 +2,7 @@
 
 use super::node::NodePlan;
 use crate::cli::DevArgs;
-use crate::config::{ConfigError, GROUPS_DEFAULT, LOG_FILTER_DEFAULT};
+use crate::config::{ConfigError, GROUPS_DEFAULT};
 use anabranch_telemetry::LogFormat;
 use anabranch_types::AccountId;
 use std::borrow::Cow;
@@ -49,8 +49,8 @@ impl SharedArgs {
         if let Some(path) = &args.cluster.secret_file {
             pass("--secret-file", absolute("secret_file", path)?);
         }
-        if args.telemetry.log_filter.as_str() != LOG_FILTER_DEFAULT {
-            pass("--log-filter", args.telemetry.log_filter.as_str().to_owned());
+        if let Some(filter) = &args.telemetry.log_filter {
+            pass("--log-filter", filter.as_str().to_owned());
         }
         if args.telemetry.log_format != LogFormat::Text {
             pass("--log-format", args.telemetry.log_format.to_string());

@@ -17,6 +17,8 @@ use std::process::ExitStatus;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
+/// The target of the parent's log lines. The path of this module would take half of a line.
+const LOG: &str = "anabranch_server::dev";
 /// The capacity of the event queue: a few events per node.
 const EVENTS_MAX: usize = 64;
 /// How often to log which nodes the parent is waiting for.
@@ -73,7 +75,7 @@ impl Supervisor {
         };
         match stopped {
             Ok(signal) => {
-                tracing::info!(%signal, "stopping the nodes");
+                tracing::info!(target: LOG, %signal, "stopping the nodes");
                 self.drain(&mut signals).await
             }
             Err(error) => {
@@ -95,7 +97,7 @@ impl Supervisor {
         for wave in waves {
             for number in &wave {
                 if self.plan.directory.is_node_running(*number)? {
-                    tracing::info!(node = number, "the node is already running");
+                    tracing::info!(target: LOG, node = number, "the node is already running");
                     external_node::watch(&self.plan.nodes[number], &self.sender, &self.env);
                 } else {
                     self.start(*number, first_alone && *number == 1).await?;
@@ -125,10 +127,10 @@ impl Supervisor {
                     return Err(ClusterError::EndedEarly { number, status, start });
                 }
                 Next::Progress if self.env.clock.monotonic() > ends_at => {
-                    tracing::warn!("some groups still lack replicas; continuing without them");
+                    tracing::warn!(target: LOG, "some groups still lack replicas; continuing without them");
                     return Ok(None);
                 }
-                Next::Progress => tracing::info!("waiting for every group to get its replicas"),
+                Next::Progress => tracing::info!(target: LOG, "waiting for every group to get its replicas"),
                 Next::Event(Event::Ready { .. } | Event::Left { .. } | Event::Unresponsive { .. }) => {}
             }
         }
@@ -141,7 +143,7 @@ impl Supervisor {
         let spawned = Child::spawn(number, self.plan.nodes.len(), &command, &self.sender, &self.env.tasks);
         let start = command.to_string();
         let child = spawned.map_err(|source| ClusterError::Spawn { number, start, source })?;
-        tracing::info!(node = number, pid = child.pid, "started the node");
+        tracing::info!(target: LOG, node = number, pid = child.pid, "started the node");
         self.children.insert(number, child);
         self.has_started = true;
         Ok(())
@@ -186,7 +188,9 @@ impl Supervisor {
             }
             match self.next(signals).await {
                 Next::Signal(signal) => return Ok(Some(signal)),
-                Next::Progress => tracing::info!(nodes = listed(&awaited), "waiting for nodes to become ready"),
+                Next::Progress => {
+                    tracing::info!(target: LOG, nodes = listed(&awaited), "waiting for nodes to become ready")
+                }
                 Next::Event(Event::Ended { number, status }) => {
                     self.children.remove(&number);
                     let start = self.plan.start_command(number).to_string();
@@ -209,7 +213,11 @@ impl Supervisor {
     fn warn_of_uncreated_streams(&self) {
         let streams = self.plan.streams();
         if !self.streams_assigned && !streams.is_empty() {
-            tracing::warn!(%streams, "ignoring --stream because all nodes were already running; use CreateStream instead");
+            tracing::warn!(
+                target: LOG,
+                %streams,
+                "ignoring --stream because all nodes were already running; use CreateStream instead"
+            );
         }
     }
 
@@ -224,6 +232,9 @@ impl Supervisor {
         if let Some((number, (_, first))) = nodes.first() {
             announce(&first.ready_line(&self.plan.nodes[number]));
         }
+
+        let endpoints: Vec<_> = self.plan.nodes.values().map(|node| format!("http://{}", node.local_api())).collect();
+        tracing::info!(target: LOG, "to let commands use every node: export ANABRANCH_ENDPOINT={}", endpoints.join(","));
     }
 
     /// Waits for a signal. A node that exits is logged and not restarted.
@@ -247,7 +258,11 @@ impl Supervisor {
         let Some(child) = self.children.remove(&number) else { return };
         let id = self.ready.get(&number).map_or(0, |(_, ready)| ready.id.0);
         let start = self.plan.start_command(number);
-        tracing::warn!(node = number, id, pid = child.pid, %status, %start, "the node exited and will not be restarted");
+        tracing::warn!(
+            target: LOG,
+            node = number, id, pid = child.pid, %status, %start,
+            "the node exited and will not be restarted"
+        );
     }
 
     /// Drains the children. A second signal kills them.
@@ -263,6 +278,7 @@ impl Supervisor {
                 }
                 Next::Progress => {
                     tracing::info!(
+                        target: LOG,
                         nodes = listed(&self.children.keys().collect::<Vec<_>>()),
                         "waiting for nodes to exit"
                     );
@@ -282,7 +298,7 @@ impl Supervisor {
             (Some(signal), _) => Err(RunError::StoppedTwice(signal).into()),
             (None, false) => Err(ClusterError::NotDrained(undrained).into()),
             (None, true) => {
-                tracing::info!("the nodes have drained");
+                tracing::info!(target: LOG, "the nodes have drained");
                 Ok(())
             }
         }
