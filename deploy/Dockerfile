@@ -23,8 +23,7 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,targe
 
 FROM scratch AS prebuilt
 # The patterns let DIR hold only the binary.
-COPY anabranch *LICENSE* NOTICE* *.md /dist/
-COPY doc[s] /dist/docs/
+COPY anabranch *LICENSE* NOTICE* /dist/
 
 # For `cargo xtask release assemble`, whose context has an unpacked archive for each architecture.
 FROM scratch AS archives
