@@ -97,25 +97,16 @@ pub struct Stream {
     pub tiering: Tiering,
 }
 
-fields!(Stream {
-    uid,
-    account,
-    name,
-    created,
-    status,
-    retention,
-    max_record_bytes,
-    limits,
-    request,
-    next_shard,
-    version,
-    retention_changes,
-    setting_calls,
-    cap,
-    is_protected,
-    cuts,
-    tiering
-});
+/// The layout of the newest version. Unlike with `fields!`, a new field cannot change how an older version is read.
+impl Field for Stream {
+    fn write(&self, out: &mut Vec<u8>) {
+        self.write_version(Self::VERSION, out);
+    }
+
+    fn read(input: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        Self::read_row(Self::VERSION, input)
+    }
+}
 
 impl Stream {
     /// Whether a build below [`STORAGE_LIMITS_LEVEL`](crate::STORAGE_LIMITS_LEVEL) must not read the row.
@@ -134,6 +125,55 @@ impl Stream {
     /// The retention period for a group that receives a shard of the stream now.
     pub fn target_retention(&self) -> Duration {
         self.retention_changes.pending.unwrap_or(self.retention)
+    }
+
+    /// Version 1 is version 2 without its last two fields. Version 3 is version 2 with limits other than the default.
+    /// Version 4 adds the fields from `cap` to `cuts`, and version 5 adds `tiering`.
+    fn write_version(&self, row_version: u8, out: &mut Vec<u8>) {
+        // Without `..`, so that the compiler reports a field that is not stored.
+        let Stream {
+            uid,
+            account,
+            name,
+            created,
+            status,
+            retention,
+            max_record_bytes,
+            limits,
+            request,
+            next_shard,
+            version,
+            retention_changes,
+            setting_calls,
+            cap,
+            is_protected,
+            cuts,
+            tiering,
+        } = self;
+
+        uid.write(out);
+        account.write(out);
+        name.write(out);
+        created.write(out);
+        status.write(out);
+        retention.write(out);
+        max_record_bytes.write(out);
+        limits.write(out);
+        request.write(out);
+        next_shard.write(out);
+        version.write(out);
+        if row_version > 1 {
+            retention_changes.write(out);
+            setting_calls.write(out);
+        }
+        if row_version > 3 {
+            cap.write(out);
+            is_protected.write(out);
+            cuts.write(out);
+        }
+        if row_version > 4 {
+            tiering.write(out);
+        }
     }
 }
 
@@ -155,38 +195,11 @@ impl RowValue for Stream {
         if first { 1 } else { 2 }
     }
 
-    /// Version 1 is version 2 without its last two fields. Version 3 is version 2 with limits other than the default.
-    /// Version 4 adds the fields from `cap` to `cuts`, and version 5 adds `tiering`.
     fn write_row(&self, out: &mut Vec<u8>) {
-        self.uid.write(out);
-        self.account.write(out);
-        self.name.write(out);
-        self.created.write(out);
-        self.status.write(out);
-        self.retention.write(out);
-        self.max_record_bytes.write(out);
-        self.limits.write(out);
-        self.request.write(out);
-        self.next_shard.write(out);
-        self.version.write(out);
-        if RowValue::version(self) > 1 {
-            self.retention_changes.write(out);
-            self.setting_calls.write(out);
-        }
-        if RowValue::version(self) > 3 {
-            self.cap.write(out);
-            self.is_protected.write(out);
-            self.cuts.write(out);
-        }
-        if RowValue::version(self) > 4 {
-            self.tiering.write(out);
-        }
+        self.write_version(RowValue::version(self), out);
     }
 
     fn read_row(version: u8, input: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        if version > 4 {
-            return Stream::read(input);
-        }
         Ok(Stream {
             uid: Field::read(input)?,
             account: Field::read(input)?,
@@ -204,7 +217,7 @@ impl RowValue for Stream {
             cap: if version > 3 { Field::read(input)? } else { StreamCap::Default },
             is_protected: version > 3 && bool::read(input)?,
             cuts: if version > 3 { Field::read(input)? } else { BTreeMap::new() },
-            tiering: Tiering::Never,
+            tiering: if version > 4 { Field::read(input)? } else { Tiering::Never },
         })
     }
 }
