@@ -38,6 +38,7 @@ pub struct Channels(BTreeMap<ChannelKey, Progress>);
 impl Channels {
     /// Appends the changed rows. Returns false for a swap that expects another version.
     pub fn apply(&mut self, key: ChannelKey, command: Command, rows: &mut Vec<RowChange>) -> bool {
+        let is_delete = matches!(command, Command::Delete);
         let mut changed: Vec<Option<ShardEpoch>> = vec![None];
         match command {
             Command::Swap { shard, expected, cursor, added } => {
@@ -45,7 +46,10 @@ impl Channels {
                     return false;
                 }
                 let progress = self.0.entry(key).or_default();
+                let before = progress.totals;
                 progress.totals.include(added);
+                debug_assert!(progress.totals.covers(before), "no delivery and no loss is ever forgotten");
+                // The cursor has no such check. Its owner chooses it, and a restored disk can issue counters again.
                 progress.cursors.remove(&shard);
                 progress.cursors.extend(cursor.map(|cursor| (shard, cursor)));
                 changed.push(Some(shard));
@@ -53,10 +57,12 @@ impl Channels {
             Command::Report(failure) => self.0.entry(key).or_default().failure = failure,
             Command::Delete => changed.extend(self.0.remove(&key).unwrap_or_default().cursors.into_keys().map(Some)),
         }
+
         if let Some(Progress { failure, cursors, .. }) = self.0.get_mut(&key) {
             // No worker would clear the failure of such a shard.
             failure.take_if(|(shard, _)| cursors.get(&*shard).is_none_or(|cursor| cursor.stage == Stage::Finished));
         }
+        debug_assert_eq!(self.0.contains_key(&key), !is_delete, "a channel has a row of its own until it is deleted");
         rows.extend(changed.into_iter().map(|shard| (encode(&(key, shard)), self.value((key, shard)))));
         true
     }

@@ -94,7 +94,8 @@ impl Destination<'_> {
             }
         };
         let (stem, extension) = split_extension(template);
-        let (stem, extension) = (self.expand(stem, arrival)?, self.expand(extension, arrival)?);
+        let stem = self.expand(stem, arrival)?;
+        let extension = self.expand(extension, arrival)?;
         let key = format!("{prefix}{stem}-{shard}-{:016x}-{token:016x}{extension}", from.bits());
         if key.len() > KEY_BYTES_MAX {
             return Err(InvalidDestination::TooLong(setting, key.len()));
@@ -118,7 +119,9 @@ impl Destination<'_> {
     }
 
     fn expand(&self, mut template: &str, arrival: Timestamp) -> Result<String, InvalidDestination> {
-        let (time, id, mut text) = (utc(arrival), self.id.to_string(), String::new());
+        let time = utc(arrival);
+        let id = self.id.to_string();
+        let mut text = String::new();
         while let Some((literal, rest)) = template.split_once("!{") {
             let (name, rest) = rest.split_once('}').ok_or_else(|| InvalidDestination::Variable(rest.to_owned()))?;
             text.push_str(literal);
@@ -146,7 +149,8 @@ impl Destination<'_> {
 
     /// Nodes do not know where backups are. Any folder may hold them, unless its path has the channel's random id.
     fn backup_name(&self, key: &str) -> Option<&'static str> {
-        let (id, (folders, name)) = (self.id.to_string(), key.rsplit_once('/').unwrap_or(("", key)));
+        let id = self.id.to_string();
+        let (folders, name) = key.rsplit_once('/').unwrap_or(("", key));
         let mut shared = folders.split('/').take_while(|folder| !folder.contains(&id));
         let folder = shared.find_map(|folder| BACKUP_FOLDERS.into_iter().find(|known| *known == folder));
         folder.or_else(|| BACKUP_NAMES.into_iter().find(|known| name.starts_with(*known) && !folders.contains(&id)))

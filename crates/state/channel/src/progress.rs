@@ -75,6 +75,17 @@ impl Cursor {
 }
 
 impl Totals {
+    /// Whether no count is below that of `earlier`, and the period of expired records contains its period.
+    pub(crate) fn covers(&self, earlier: Totals) -> bool {
+        let contains = |(start, end)| self.expired.is_some_and(|own| own.0 <= start && end <= own.1);
+        self.records >= earlier.records
+            && self.bytes >= earlier.bytes
+            && self.objects >= earlier.objects
+            && self.dead_letters >= earlier.dead_letters
+            && self.expired_records >= earlier.expired_records
+            && earlier.expired.is_none_or(contains)
+    }
+
     pub fn include(&mut self, more: Totals) {
         self.records = self.records.saturating_add(more.records);
         self.bytes = self.bytes.saturating_add(more.bytes);

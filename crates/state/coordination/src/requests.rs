@@ -57,6 +57,7 @@ impl Requests {
             self.forgotten += 1;
             changes.push((self.forgotten.to_be_bytes().into(), None));
         }
+        debug_assert_eq!(self.numbers.len(), self.rows.len(), "each request is recorded once (I12)");
     }
 
     fn push(&mut self, id: u128, row: Bytes) {

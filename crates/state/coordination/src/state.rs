@@ -50,9 +50,11 @@ impl State {
             EntryVersion::Bounded => Work::bounded,
             EntryVersion::BoundedMemory => Work::with_memory_limits,
         };
-        let (mut results, mut changed_bytes) = (Vec::new(), 0);
+        let mut results = Vec::new();
+        let mut changed_bytes = 0;
         for request in requests {
-            let (request, first): (Request, _) = (crate::decode(request)?, changes.len());
+            let request: Request = crate::decode(request)?;
+            let first = changes.len();
             let is_full = version == EntryVersion::BoundedMemory && changed_bytes >= CHANGED_BYTES_MAX;
             results.push(if is_full && matches!(request.command, Command::Table(_)) {
                 Executed { sequence: self.sequence(), reply: self.requests.reply_to(request.id) }

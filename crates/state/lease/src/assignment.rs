@@ -21,7 +21,8 @@ pub(crate) fn balance(group: &Group, readable: &[ShardId]) -> Vec<Change> {
     // The workers that hold the most keep the remainder of the division.
     let mut held: Vec<_> = held.into_iter().collect();
     held.sort_by_key(|(_, leases)| Reverse(leases.len()));
-    let (mut changes, mut vacancies) = (Vec::new(), Vec::new());
+    let mut changes = Vec::new();
+    let mut vacancies = Vec::new();
     for (rank, (worker, leases)) in held.iter().enumerate() {
         let share = readable.len() / held.len() + usize::from(rank < readable.len() % held.len());
         changes.extend(leases.iter().skip(share).map(|(shard, epoch)| Change::Revoke(*shard, *epoch)));

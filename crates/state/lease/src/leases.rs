@@ -29,14 +29,22 @@ impl Leases {
         rows: &mut Vec<RowChange>,
     ) -> Result<Option<WorkerId>, LeaseError> {
         let id_before = self.last_id;
+        let rows_before = rows.len();
         if let Command::Join { create: Some((start, map_version)), .. } = &command
             && !self.groups.contains_key(key)
         {
             self.create(key, start, *map_version, rows)?;
         }
+
         let is_delete = command == Command::Delete;
         let group = self.groups.get_mut(key).ok_or(LeaseError::GroupNotFound)?;
-        let worker = Edit { key, group, last_id: &mut self.last_id, rows }.apply(command)?;
+        let applied = Edit::new(key, group, &mut self.last_id, rows).apply(command);
+        debug_assert!(
+            applied.is_ok() || (self.last_id == id_before && rows.len() == rows_before),
+            "a rejected command changes nothing"
+        );
+        let worker = applied?;
+
         if self.last_id != id_before {
             rows.push((encode(&RowKey::LastId), Some(encode(&self.last_id))));
             rows.push((encode(&RowKey::Group(key.clone())), (!is_delete).then(|| encode(&self.groups[key]))));
@@ -52,7 +60,7 @@ impl Leases {
         self.last_id = self.last_id.max(last_id);
         for (key, group) in &mut self.groups {
             for worker in group.workers.keys().copied().collect::<Vec<_>>() {
-                Edit { key, group, last_id: &mut self.last_id, rows }.remove_worker(worker);
+                Edit::new(key, group, &mut self.last_id, rows).remove_worker(worker);
             }
             rows.push((encode(&RowKey::Group(key.clone())), Some(encode(&*group))));
         }
@@ -86,7 +94,7 @@ impl Leases {
             revision: 0,
             leases: BTreeMap::new(),
         });
-        Edit { key, group, last_id: &mut self.last_id, rows }.reset(start, map_version);
+        Edit::new(key, group, &mut self.last_id, rows).reset(start, map_version);
         Ok(())
     }
 }
@@ -96,10 +104,16 @@ struct Edit<'a> {
     key: &'a GroupKey,
     group: &'a mut Group,
     last_id: &'a mut u64,
+    /// The value of `last_id` when the edit began.
+    id_before: u64,
     rows: &'a mut Vec<RowChange>,
 }
 
-impl Edit<'_> {
+impl<'a> Edit<'a> {
+    fn new(key: &'a GroupKey, group: &'a mut Group, last_id: &'a mut u64, rows: &'a mut Vec<RowChange>) -> Self {
+        Edit { key, group, id_before: *last_id, last_id, rows }
+    }
+
     fn apply(&mut self, command: Command) -> Result<Option<WorkerId>, LeaseError> {
         match command {
             Command::Join { name, lease_time, .. } => return self.join(name, lease_time).map(Some),
@@ -132,9 +146,38 @@ impl Edit<'_> {
     fn set(&mut self, shard: ShardId, lease: Option<Lease>) {
         self.rows.push((encode(&RowKey::Lease(self.key.clone(), shard)), lease.as_ref().map(encode)));
         match lease {
-            Some(lease) => self.group.leases.insert(shard, lease),
-            None => self.group.leases.remove(&shard),
-        };
+            Some(lease) => {
+                let before = self.group.leases.insert(shard, lease);
+                self.assert_change(before, lease);
+            }
+            None => _ = self.group.leases.remove(&shard),
+        }
+    }
+
+    /// The invariants of every change of a lease. They assume nothing about the old lease: a restore imports it with
+    /// any epoch and position, and a salvage can replay commands on a store that has lost rows.
+    fn assert_change(&self, before: Option<Lease>, after: Lease) {
+        let is_grant = after.owner.is_some() && after.owner != before.and_then(|before| before.owner);
+        if is_grant {
+            debug_assert!(
+                after.owner.is_some_and(|owner| self.group.workers.contains_key(&owner)),
+                "an owner is a member"
+            );
+            debug_assert!(after.position != Position::End, "a finished shard is never granted");
+            debug_assert!(
+                after.epoch.0 == *self.last_id && after.epoch.0 > self.id_before,
+                "a grant's epoch is above all that the cluster has issued (I7)"
+            );
+        }
+        debug_assert!(after.owner.is_some() || !after.is_revoked, "only an owner is asked to release a lease");
+
+        // A change between two unowned states is part of a reset, which may move a position back.
+        let Some(before) = before.filter(|before| before.owner.is_some() || after.owner.is_some()) else { return };
+        debug_assert!(is_grant || after.epoch == before.epoch, "only a grant changes the epoch");
+        debug_assert!(
+            after.position == Position::End || after.position.rank() >= before.position.rank(),
+            "a checkpoint never moves back (I7)"
+        );
     }
 
     fn grant(&mut self, shard: ShardId, position: Position, worker: WorkerId) {

@@ -90,7 +90,8 @@ fn per_mille(part: usize, whole: usize) -> u32 {
 fn cut(keys: &[HashKey]) -> Option<Cut> {
     let places = (1..keys.len()).filter(|place| keys[place - 1] < keys[*place]);
     let middle = places.min_by_key(|place| (2 * place).abs_diff(keys.len()))?;
-    let (lower, upper) = (keys[middle - 1].0, keys[middle].0);
+    let lower = keys[middle - 1].0;
+    let upper = keys[middle].0;
     let at = HashKey(lower + (upper - lower).div_ceil(2));
     Some(Cut { at, below_per_mille: per_mille(middle, keys.len()) })
 }

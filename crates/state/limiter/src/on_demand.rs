@@ -151,7 +151,8 @@ fn widest(open: &[OpenShard], taken: &[ShardChange]) -> Vec<ShardChange> {
 /// Splits at the median of the load if that is known and significant, otherwise in the middle of the range. `None` for
 /// a range of three keys or fewer, which the catalog does not split. Source: AWS, SplitShard.
 fn split(shard: &OpenShard) -> Option<ShardChange> {
-    let (start, end) = (shard.range.start().0, shard.range.end().0);
+    let start = shard.range.start().0;
+    let end = shard.range.end().0;
     if end - start < 3 {
         return None;
     }
@@ -169,7 +170,8 @@ fn merges(open: &[OpenShard], surplus: u32) -> Vec<ShardChange> {
     let is_quiet =
         |shard: &OpenShard| shard.open_for >= QUIET_FOR && shard.load.is_some_and(|load| load.quiet_for >= QUIET_FOR);
     let limit = usize::try_from(surplus).unwrap_or(usize::MAX).min(STEPS_MAX);
-    let (mut merges, mut rest) = (Vec::new(), open);
+    let mut merges = Vec::new();
+    let mut rest = open;
     while let [lower, others @ ..] = rest
         && merges.len() < limit
     {

@@ -65,13 +65,16 @@ impl TokenBucket {
     /// [`RateExceeded`] if it would not.
     pub fn ready(&mut self, now: Monotonic) -> Result<(), RateExceeded> {
         self.refill(now);
+        debug_assert!(self.balance <= self.capacity(), "a burst is at most one second of the rate (I8)");
         if self.balance > 0 { Ok(()) } else { Err(RateExceeded { retry_after: self.time_until_positive() }) }
     }
 
     /// Charges `units` regardless of the balance, for work that is already done.
     pub fn charge(&mut self, units: u64, now: Monotonic) {
         self.refill(now);
-        self.balance = clamped(i128::from(self.balance) - i128::from(units) * MICRO);
+        let before = self.balance;
+        self.balance = clamped(i128::from(before) - i128::from(units) * MICRO);
+        debug_assert!(self.balance <= before, "no charge adds to the balance, however large it is (I8)");
     }
 
     /// Refunds `units` that were charged for work that was not done.
@@ -95,15 +98,17 @@ impl TokenBucket {
 
     fn credit(&mut self, elapsed_us: u64) {
         let earned = i128::from(elapsed_us).saturating_mul(i128::from(self.units_per_second.get()));
-        self.balance = clamped(earned.saturating_add(i128::from(self.balance))).min(self.capacity());
+        let before = self.balance;
+        self.balance = clamped(earned.saturating_add(i128::from(before))).min(self.capacity());
+        debug_assert!(self.balance >= before, "time takes nothing from the balance");
     }
 
     fn capacity(&self) -> i64 {
         clamped(i128::from(self.units_per_second.get()) * MICRO)
     }
 
-    /// Requires `balance <= 0`.
     fn time_until_positive(&self) -> Duration {
+        debug_assert!(self.balance <= 0, "only an exhausted bucket makes its caller wait");
         let missing = self.balance.unsigned_abs().saturating_add(1);
         Duration::from_micros(missing.div_ceil(self.units_per_second.get()))
     }

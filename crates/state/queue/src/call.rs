@@ -92,7 +92,8 @@ impl Delivered {
         let mut take =
             |bytes: usize| rest.split_off(..bytes).map(|part| message.slice_ref(part)).ok_or(Malformed::Layout);
         let list = headers.into_iter().map(|((shard, counter), arrival, delivery, key_bytes, data_bytes)| {
-            let (partition_key, data) = (key_bytes.map(&mut take).transpose()?, take(data_bytes)?);
+            let partition_key = key_bytes.map(&mut take).transpose()?;
+            let data = take(data_bytes)?;
             Ok(Delivered { shard, record: RecordOut { counter, arrival, partition_key, data }, delivery })
         });
         list.collect()

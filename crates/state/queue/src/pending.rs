@@ -70,6 +70,11 @@ impl PendingTable {
             self.index_of(&new).insert((new.deadline_ms, key));
         }
         self.changed.insert(page_of(key));
+        debug_assert_eq!(
+            self.indexes.iter().flatten().map(ByDeadline::len).sum::<usize>(),
+            self.records.len(),
+            "each record is in exactly one index"
+        );
     }
 
     fn index_of(&mut self, record: &Pending) -> &mut ByDeadline {

@@ -115,17 +115,32 @@ impl Queue {
             // The restore has interrupted this delivery, which must not turn the record into a dead letter.
             let interrupted = u32::from(record.is_in_flight && record.kind == Kind::Ordinary);
             record.latest.receive_count = record.latest.receive_count.saturating_sub(interrupted);
-            (record.latest.id, record.is_in_flight, record.deadline_ms) = (0, false, 0);
+            record.latest.id = 0;
+            record.is_in_flight = false;
+            record.deadline_ms = 0;
             self.pending.set((shard, counter), Some(record));
         }
     }
 
     pub(crate) fn apply(&mut self, batch: &Batch) -> Outcome {
+        let pending_before = self.pending.records().len();
+        let dead_before = self.pending_count(Kind::DeadLetter);
+
         self.clock_ms = self.clock_ms.max(batch.clock_ms);
         self.lapse(batch);
         batch.forgotten.iter().for_each(|key| self.pending.set(*key, None));
         let settled = batch.settlements.iter().map(|settlement| self.settle(settlement, batch)).collect();
         let deliveries = batch.claims.iter().map(|claim| self.deliver(claim, batch)).collect();
+
+        let acknowledged = || batch.settlements.iter().filter(|one| one.action == Action::Acknowledge).count();
+        debug_assert!(
+            self.pending.records().len() + batch.forgotten.len() + acknowledged() >= pending_before,
+            "a record stays pending until it is acknowledged or forgotten (I14)"
+        );
+        debug_assert!(
+            self.pending_count(Kind::DeadLetter) <= dead_before.max(batch.dead_letters_max),
+            "dead letters never grow past their limit"
+        );
         Outcome { applied: self.applied, settled, deliveries }
     }
 
@@ -134,7 +149,9 @@ impl Queue {
         let due = |kind| self.pending.in_flight(kind).iter().take_while(|(deadline, _)| *deadline < self.clock_ms);
         let due: Vec<_> = Kind::ALL.into_iter().flat_map(due).take(ENTRY_RECORDS_MAX).copied().collect();
         for (_, key) in due {
-            self.pending.set(key, Some(self.released(self.pending.records()[&key], batch)));
+            let record = self.pending.records()[&key];
+            debug_assert!(record.is_in_flight && record.deadline_ms < self.clock_ms, "no delivery ends early (I14)");
+            self.pending.set(key, Some(self.released(record, batch)));
         }
     }
 
@@ -164,7 +181,8 @@ impl Queue {
             Action::Hide { timeout_ms } if is_held => Some(Pending { deadline_ms: self.after(timeout_ms), ..record }),
             Action::Restore if record.kind == Kind::Ordinary => return Settled::Done,
             Action::Restore if is_latest => {
-                (record.kind, record.latest.receive_count) = (Kind::Ordinary, 0);
+                record.kind = Kind::Ordinary;
+                record.latest.receive_count = 0;
                 Some(self.released(record, batch))
             }
             Action::Undo if is_held => {
@@ -173,6 +191,11 @@ impl Queue {
             }
             _ => return Settled::Outdated,
         };
+
+        debug_assert!(
+            changed.is_none_or(|changed| !changed.is_in_flight || is_held),
+            "only the holder of the latest delivery extends it (I14)"
+        );
         self.pending.set(key, changed);
         Settled::Done
     }
@@ -184,7 +207,11 @@ impl Queue {
     ) -> Option<Delivery> {
         let (shard, counter) = key;
         let (first_receive, earlier) = if kind == Kind::Ordinary && Some(counter) >= self.cursor(shard) {
-            self.cursors.insert(shard, counter.next());
+            let before = self.cursors.insert(shard, counter.next());
+            debug_assert!(
+                before <= Some(counter.next()),
+                "a cursor never moves back, or finished records would return"
+            );
             (batch.now.max(arrival), 0_u32)
         } else {
             let record = *self.pending.records().get(&key).filter(|it| it.kind == kind && !it.is_in_flight)?;
@@ -195,9 +222,10 @@ impl Queue {
             }
             (record.latest.first_receive, record.latest.receive_count)
         };
+
         let receive_count = earlier.saturating_add(u32::from(kind == Kind::Ordinary));
-        let (latest, deadline_ms) =
-            (Delivery { id: self.applied, first_receive, receive_count }, self.after(timeout_ms));
+        let latest = Delivery { id: self.applied, first_receive, receive_count };
+        let deadline_ms = self.after(timeout_ms);
         self.pending.set(key, Some(Pending { arrival, latest, kind, is_in_flight: true, deadline_ms }));
         Some(latest)
     }

@@ -97,8 +97,11 @@ impl Queues {
         edit: impl FnOnce(&mut Queue),
     ) {
         let queue = self.queues.entry(key).or_default();
-        (queue.applied, queue.map_version) = (self.applied, version.0);
+        debug_assert!(queue.pending.changed.is_empty(), "the previous change has written all its rows");
+        queue.applied = self.applied;
+        queue.map_version = version.0;
         edit(queue);
+
         let pages = std::mem::take(&mut queue.pending.changed).into_iter().map(Part::Page);
         let parts = shards.into_iter().map(Part::Cursor).chain(pages).chain([Part::Head]);
         changes.extend(parts.map(|part| (part.key(key), queue.row(part))));

@@ -110,7 +110,8 @@ impl TableDefinition {
     }
 
     fn validate_indexes(&self) -> Result<(), TableError> {
-        let (mut names, mut projected) = (BTreeSet::new(), 0);
+        let mut names = BTreeSet::new();
+        let mut projected = 0;
         for IndexDefinition { name, local, key, projection, .. } in &self.indexes {
             if !names.insert(name) {
                 return Err(invalid_parameter!("Duplicate index name: {name}"));

@@ -89,7 +89,8 @@ fn select(value: &Value, paths: &[&[Step]]) -> Option<Value> {
     if paths.iter().any(|steps| steps.is_empty()) {
         return Some(value.clone());
     }
-    let (mut map, mut list) = (Item::new(), Vec::new());
+    let mut map = Item::new();
+    let mut list = Vec::new();
     for (step, rest) in group(paths.iter().filter_map(|steps| steps.split_first())) {
         match (step, step.get(value).and_then(|child| select(child, &rest))) {
             (Step::Field(name), Some(child)) => drop(map.insert(name.clone(), child)),

@@ -102,7 +102,8 @@ impl Derived {
         for (index, entry) in self.indexes.iter_mut().zip(footprint.entries) {
             if let Some((entry, bytes)) = entry {
                 let offset = entry.len() - key.len();
-                index.entries.insert(entry, offset);
+                let earlier = index.entries.insert(entry, offset);
+                debug_assert!(earlier.is_none(), "each item has an index entry of its own");
                 index.item_bytes += bytes;
             }
         }
@@ -114,12 +115,14 @@ impl Derived {
     fn remove(&mut self, key: &[u8], footprint: Footprint) {
         for (index, entry) in self.indexes.iter_mut().zip(footprint.entries) {
             if let Some((entry, bytes)) = entry {
-                index.entries.remove(&entry);
+                let removed = index.entries.remove(&entry);
+                debug_assert!(removed.is_some(), "an item leaves the index entry that it has added");
                 index.item_bytes -= bytes;
             }
         }
         if let Some(seconds) = footprint.expiry {
-            self.expiries.remove(&(seconds, key.to_vec()));
+            let was_listed = self.expiries.remove(&(seconds, key.to_vec()));
+            debug_assert!(was_listed, "an item leaves the expiry that it has added");
         }
         self.item_bytes -= footprint.item_bytes;
         self.charge -= footprint.charge;
@@ -174,6 +177,7 @@ impl Table {
     }
 
     pub fn replace(&mut self, Replacement { key, old, new }: Replacement) {
+        debug_assert_eq!(old.is_some(), self.items.contains_key(&key), "a replacement is planned for the current item");
         if let Some(old) = old {
             self.derived.remove(&key, old);
         }
@@ -185,6 +189,7 @@ impl Table {
             }
             None => self.items.remove(&key),
         };
+        debug_assert_eq!(self.items.is_empty(), self.derived.charge == 0, "the charge follows the items");
     }
 
     /// Returns the keys of the items whose expiry time has passed.

@@ -52,14 +52,17 @@ impl Tables {
         work: &Work,
         changes: &mut Vec<RowChange>,
     ) -> Result<Response, TableError> {
-        match command {
+        let before = (changes.len(), self.used_bytes);
+        let result = match command {
             Command::CreateTable(definition) => self.create_table(definition, now, work, changes),
             Command::ChangeTable(name, list) => self.change_table(&name, list, work, changes),
             Command::DeleteTable(name) => self.delete_table(&name, changes),
             Command::Write(write, returned) => self.write(&write, returned, work, changes),
             Command::BatchWrite(writes) => self.batch_write(&writes, work, changes),
             Command::TransactWrite { writes, token } => self.transact_write(&writes, token, now, work, changes),
-        }
+        };
+        debug_assert!(result.is_ok() || (changes.len(), self.used_bytes) == before, "a failed command changes nothing");
+        result
     }
 
     /// Returns how much of [`QUOTA_BYTES`] is in use, without the overhead of definitions.
@@ -150,18 +153,24 @@ impl Tables {
     fn insert_table(&mut self, table: Table) {
         self.used_bytes += table.charge();
         self.overhead_bytes += definition_overhead(&table.definition);
-        self.tables.insert(table.definition.name.clone(), table);
+        let replaced = self.tables.insert(table.definition.name.clone(), table);
+        debug_assert!(replaced.is_none(), "a table never replaces another");
     }
 
     fn remove_table(&mut self, name: &str) -> Table {
         let table = self.tables.remove(name).expect("the caller found the table");
         self.used_bytes -= table.charge();
         self.overhead_bytes -= definition_overhead(&table.definition);
+        debug_assert!(
+            !self.tables.is_empty() || (self.used_bytes == 0 && self.overhead_bytes == 0),
+            "the last table returns all of the quota"
+        );
         table
     }
 
     fn store_table(&mut self, table: Table, changes: &mut Vec<RowChange>) -> Response {
-        let ((key, value), response) = (table.row(), table.describe());
+        let (key, value) = table.row();
+        let response = table.describe();
         changes.push((key, Some(value)));
         self.insert_table(table);
         response

@@ -67,7 +67,9 @@ impl Tables {
 
     /// Checks all keys, then reads as many leading items as fit in `budget` stored bytes, and at least one.
     fn get_many(&self, gets: &[Get], budget: usize, work: &Work) -> Result<Vec<Option<EncodedItem>>, TableError> {
-        let (mut targets, mut items, mut bytes) = (BTreeSet::new(), Vec::new(), 0);
+        let mut targets = BTreeSet::new();
+        let mut items = Vec::new();
+        let mut bytes = 0;
         for get in gets {
             let table = self.table(&get.table)?;
             let key = table.definition.encode_exact_key(&get.key)?;
@@ -167,7 +169,9 @@ impl<'a> Source<'a> {
     /// A page ends once half of the work is used, which leaves the other half for its last item.
     fn collect(&self, stored: impl Iterator<Item = &'a [u8]>, work: &Work) -> Result<Page, TableError> {
         let Read { filter, select, limit, .. } = self.read;
-        let (mut page, mut items, mut bytes) = (Page::default(), Vec::new(), 0);
+        let mut page = Page::default();
+        let mut items = Vec::new();
+        let mut bytes = 0;
         for stored in stored {
             let mut item = decode_item(stored, work)?;
             page.scanned += 1;

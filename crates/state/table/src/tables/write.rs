@@ -112,8 +112,11 @@ impl Tables {
         work: &Work,
         duplicate_message: &str,
     ) -> Result<(Planned<'a>, Vec<Option<TableError>>), TableError> {
-        let (mut planned, mut errors, mut targets) = (Vec::new(), Vec::new(), BTreeSet::new());
-        let (mut written_bytes, mut returned_bytes) = (0, 0);
+        let mut planned = Vec::new();
+        let mut errors = Vec::new();
+        let mut targets = BTreeSet::new();
+        let mut written_bytes = 0;
+        let mut returned_bytes = 0;
         for write in writes {
             let table = self.table(&write.table)?;
             let key = table.target(&write.action)?;
