@@ -35,6 +35,7 @@ impl Metadata {
             if self.view.load().map.node(node).is_some_and(|known| known.incarnation == incarnation) {
                 return Ok(());
             }
+
             let command = Bootstrap {
                 cluster,
                 node,

@@ -29,6 +29,7 @@ pub(crate) async fn create_stream(
 ) -> Result<CreateStreamReply, NodeError> {
     let metadata = &service.metadata;
     check_leader(&metadata.group)?;
+
     // Report an existing name even on a full disk, because a restarting node re-creates its configured streams.
     let is_own = || metadata.view.load().map.created_by(account, &name, request).is_some();
     let is_taken = || metadata.view.load().map.stream_named(account, &name).is_some() && !is_own();
@@ -39,11 +40,13 @@ pub(crate) async fn create_stream(
             return Ok(CreateStreamReply::Exists);
         }
     }
+
     metadata.check_formed(CommandKind::CreateStream)?;
     let was_own = is_own();
     // Check before recording the stream. Otherwise its shards would be rejected and leave it CREATING.
     metadata.writable.check()?;
     metadata.group.check_space().map_err(NodeError::unavailable)?;
+
     let shard_limit = metadata.shards_max;
     let now = metadata.env.now();
     let command = CreateStream { account, name: name.clone(), shard_count, now, shard_limit, request };
@@ -68,6 +71,7 @@ pub(crate) async fn create_stream(
             return Err(NodeError::unavailable(rejection));
         }
     };
+
     finish_create(service, uid).await?;
     Ok(CreateStreamReply::Created)
 }
@@ -112,7 +116,8 @@ pub(crate) async fn finish_create(service: &MetadataService, uid: StreamUid) -> 
 }
 
 async fn activate(service: &MetadataService, map: &StreamMap) -> Result<(), NodeError> {
-    let (metadata, uid) = (&service.metadata, map.stream.uid);
+    let metadata = &service.metadata;
+    let uid = map.stream.uid;
     let view = metadata.view.load();
     let activated = if view.feature_level >= CommandKind::ActivatePlacedStream.level() {
         let groups = map.shards().iter().map(|shard| shard.group).collect();
@@ -136,12 +141,12 @@ pub(crate) async fn create_in_groups(
     for shard in shards {
         by_group.entry(shard.group).or_default().push(*shard);
     }
+
     let creations = by_group.into_iter().map(|(group, shards)| {
-        let (account, name) = (stream.account, stream.name.clone());
         let new = Arc::new(NewShards {
             stream: stream.uid,
-            account,
-            name,
+            account: stream.account,
+            name: stream.name.clone(),
             retention: stream.target_retention(),
             shards,
             retention_change: stream.retention_changes.last,

@@ -64,6 +64,26 @@ pub(crate) async fn finish_delete(
     uid: StreamUid,
     groups: &[GroupId],
 ) -> Result<(), NodeError> {
+    let unavailable = drop_from_groups(service, uid, groups).await?;
+
+    let rejection = |error: String| NodeError::Unknown { reason: error };
+    if !unavailable.is_empty() {
+        let deferred = propose(&service.metadata.group, &DeferDrop { uid, groups: unavailable }).await?;
+        deferred.map_err(|error| rejection(error.to_string()))?;
+    }
+
+    let finished = propose(&service.metadata.group, &FinishDeleteStream { uid }).await?;
+    finished.map_err(|error| rejection(error.to_string()))?;
+    tracing::info!(stream_uid = %uid, "stream is deleted");
+    Ok(())
+}
+
+/// Drops the stream from all `groups` at once. Returns those that have lost their majority, and so still have it.
+async fn drop_from_groups(
+    service: &MetadataService,
+    uid: StreamUid,
+    groups: &[GroupId],
+) -> Result<BTreeSet<GroupId>, NodeError> {
     let deadline = service.metadata.env.clock.monotonic() + GROUP_TIMEOUT;
     let drops = groups.iter().map(|&group| async move {
         let dropped =
@@ -75,14 +95,5 @@ pub(crate) async fn finish_delete(
             dropped = dropped => dropped.map(|()| None),
         }
     });
-    let groups: BTreeSet<GroupId> = futures::future::try_join_all(drops).await?.into_iter().flatten().collect();
-    let rejection = |error: String| NodeError::Unknown { reason: error };
-    if !groups.is_empty() {
-        let deferred = propose(&service.metadata.group, &DeferDrop { uid, groups }).await?;
-        deferred.map_err(|error| rejection(error.to_string()))?;
-    }
-    let finished = propose(&service.metadata.group, &FinishDeleteStream { uid }).await?;
-    finished.map_err(|error| rejection(error.to_string()))?;
-    tracing::info!(stream_uid = %uid, "stream is deleted");
-    Ok(())
+    Ok(futures::future::try_join_all(drops).await?.into_iter().flatten().collect())
 }

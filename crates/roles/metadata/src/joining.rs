@@ -29,25 +29,18 @@ impl JoinNode for Joining {
                 let reason = "a joining node needs a peer listener".to_owned();
                 return Ok(JoinReply::Rejected { reason });
             }
-            let (mut node, incarnation) = (caller.node, caller.incarnation);
+
+            let mut node = caller.node;
+            let incarnation = caller.incarnation;
             if caller.is_joining() {
-                let (addresses, now) = (addresses.clone(), self.env.now());
-                let command = RegisterNode { incarnation, addresses, feature_level, now };
-                let (level, needed) = (self.view.load().feature_level, CommandKind::RegisterNodeWithRoles.level());
-                let registered = if roles == NodeRoles::ALL {
-                    propose(&*self.metadata, &command).await?
-                } else if level >= needed {
-                    propose(&*self.metadata, &RegisterNodeWithRoles { node: command.clone(), roles }).await?
-                } else {
-                    let reason = format!("separate roles need feature level {needed}, not {level}: {UPGRADE_ADVICE}");
-                    return Ok(JoinReply::Rejected { reason });
+                let now = self.env.now();
+                let command = RegisterNode { incarnation, addresses: addresses.clone(), feature_level, now };
+                node = match self.register(command, roles).await? {
+                    Ok(node) => node,
+                    Err(reason) => return Ok(JoinReply::Rejected { reason }),
                 };
-                node = match registered {
-                    Ok(registered) => registered.node,
-                    Err(rejection) => return Ok(JoinReply::Rejected { reason: rejection.to_string() }),
-                };
-                tracing::info!(%node, address = command.addresses.peer(), "node joined the cluster");
             }
+
             let view = self.view.wait(|view| view.map.node(node).is_some()).await;
             if let Some(known) = view.map.node(node).filter(|known| known.addresses != addresses) {
                 // A new address must not finish an upgrade.
@@ -58,6 +51,7 @@ impl JoinNode for Joining {
                     return Ok(JoinReply::Rejected { reason: rejection.to_string() });
                 }
             }
+
             let welcome = self.welcome(node, &view.map).map(JoinReply::Welcome);
             let is_leaving =
                 || JoinReply::Rejected { reason: format!("node {node} is being removed from the cluster") };
@@ -67,6 +61,27 @@ impl JoinNode for Joining {
 }
 
 impl Joining {
+    /// Adds a node to the catalog. Returns its id, or the reason why it is rejected.
+    async fn register(&self, command: RegisterNode, roles: NodeRoles) -> Result<Result<NodeId, String>, NodeError> {
+        let level = self.view.load().feature_level;
+        let needed = CommandKind::RegisterNodeWithRoles.level();
+        let registered = if roles == NodeRoles::ALL {
+            propose(&*self.metadata, &command).await?
+        } else if level >= needed {
+            propose(&*self.metadata, &RegisterNodeWithRoles { node: command.clone(), roles }).await?
+        } else {
+            return Ok(Err(format!("separate roles need feature level {needed}, not {level}: {UPGRADE_ADVICE}")));
+        };
+
+        Ok(match registered {
+            Ok(registered) => {
+                tracing::info!(node = %registered.node, address = command.addresses.peer(), "node joined the cluster");
+                Ok(registered.node)
+            }
+            Err(rejection) => Err(rejection.to_string()),
+        })
+    }
+
     /// `None` if the node no longer has a replica of the catalog.
     fn welcome(&self, node: NodeId, map: &ShardMap) -> Option<Welcome> {
         let metadata_replica = map.group(GroupId::METADATA)?.replica_on(node)?.id;

@@ -82,9 +82,43 @@ impl CatalogMachine {
         let store = home.import(dir)?;
         let (catalog, applied) = load(&*store)?;
         home.commit()?;
-        (self.catalog, self.applied) = (catalog, applied);
+        self.catalog = catalog;
+        self.applied = applied;
         self.replace_store(store);
         self.view.publish(view_of(&self.catalog));
+        Ok(())
+    }
+
+    /// Returns the encoded outcome, and appends the changed rows.
+    fn apply_command(
+        &mut self,
+        index: u64,
+        command: &Bytes,
+        rows: &mut Vec<RowMutation>,
+    ) -> Result<Bytes, MachineError> {
+        let known = check_level(command, self.level);
+        #[cfg(feature = "planted-bugs")]
+        let index = planted::index_of(planted::Bug::CatalogByLocalCount, index);
+        let outcome = known.and_then(|()| self.catalog.apply(index, command, rows));
+        outcome.map_err(|error| MachineError(error.to_string()))
+    }
+
+    /// Writes `rows` and `applied` in one batch. If the store fails because it is corrupt, it is replaced.
+    fn write(&mut self, rows: Vec<RowMutation>, applied: &AppliedState) -> Result<(), MachineError> {
+        let mut batch = Batch::new();
+        for row in rows {
+            match row {
+                RowMutation::Put { key, value } => batch.put(Family::Meta, &key, &value),
+                RowMutation::Delete { key } => batch.delete(Family::Meta, &key),
+            }
+        }
+        batch.put(Family::Meta, AppliedState::ROW_KEY, &applied.to_row());
+
+        if let Err(error) = self.store.write(batch)
+            && !self.rewrite_if_corrupt(applied).map_err(|error| MachineError(error.to_string()))?
+        {
+            return Err(MachineError(error.to_string()));
+        }
         Ok(())
     }
 
@@ -104,7 +138,8 @@ impl CatalogMachine {
             return Ok(false);
         }
         let home = self.home.as_ref().ok_or(OpenError::NoProvider)?;
-        let (store, mut batch) = (home.import_empty()?, Batch::new());
+        let store = home.import_empty()?;
+        let mut batch = Batch::new();
         self.catalog.rows().for_each(|(key, value)| batch.put(Family::Meta, &key, &value));
         batch.put(Family::Meta, AppliedState::ROW_KEY, &applied.to_row());
         store.write(batch)?;
@@ -161,7 +196,8 @@ impl Machine for CatalogMachine {
     }
 
     fn apply(&mut self, entries: Vec<Committed>) -> Result<Vec<Bytes>, MachineError> {
-        let (mut rows, mut applied) = (Vec::new(), self.applied.clone());
+        let mut rows = Vec::new();
+        let mut applied = self.applied.clone();
         let mut outcomes = Vec::with_capacity(entries.len());
         for entry in entries {
             outcomes.push(match entry.payload {
@@ -170,29 +206,12 @@ impl Machine for CatalogMachine {
                     applied.membership = Some((entry.id, membership));
                     Bytes::new()
                 }
-                Payload::Command(command) => {
-                    let (known, index) = (check_level(&command, self.level), entry.id.index);
-                    #[cfg(feature = "planted-bugs")]
-                    let index = planted::index_of(planted::Bug::CatalogByLocalCount, index);
-                    let outcome = known.and_then(|()| self.catalog.apply(index, &command, &mut rows));
-                    outcome.map_err(|error| MachineError(error.to_string()))?
-                }
+                Payload::Command(command) => self.apply_command(entry.id.index, &command, &mut rows)?,
             });
             applied.last = Some(entry.id);
         }
-        let mut batch = Batch::new();
-        for row in rows {
-            match row {
-                RowMutation::Put { key, value } => batch.put(Family::Meta, &key, &value),
-                RowMutation::Delete { key } => batch.delete(Family::Meta, &key),
-            }
-        }
-        batch.put(Family::Meta, AppliedState::ROW_KEY, &applied.to_row());
-        if let Err(error) = self.store.write(batch)
-            && !self.rewrite_if_corrupt(&applied).map_err(|error| MachineError(error.to_string()))?
-        {
-            return Err(MachineError(error.to_string()));
-        }
+
+        self.write(rows, &applied)?;
         // Advance only after the write: a flush reports this position, and the log is purged up to it.
         self.applied = applied;
         self.view.publish(view_of(&self.catalog));
@@ -206,7 +225,8 @@ impl Machine for CatalogMachine {
     fn begin_flush(&mut self) -> FlushJob {
         let applied = self.applied.clone();
         let rewritten = self.rewrite_if_corrupt(&applied).map_err(|error| MachineError(error.to_string()));
-        let (store, may_rewrite) = (Arc::clone(&self.store), self.may_rewrite());
+        let store = Arc::clone(&self.store);
+        let may_rewrite = self.may_rewrite();
         Box::new(move || {
             rewritten?;
             match store.flush() {

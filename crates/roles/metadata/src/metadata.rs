@@ -51,7 +51,8 @@ impl Metadata {
     /// Wraps a started replica. `view` must be its machine's view. `writable` is the node's write switch.
     pub fn new(group: Group, view: ViewWatch, writable: Writable, env: Env) -> Self {
         let usage = watch::Sender::new(None);
-        let (shards_max, observations) = (limits::SHARDS_PER_ACCOUNT_MAX, watch::Sender::new(Observations::default()));
+        let shards_max = limits::SHARDS_PER_ACCOUNT_MAX;
+        let observations = watch::Sender::new(Observations::default());
         let vitals = Arc::default();
         Metadata {
             group,

@@ -27,7 +27,8 @@ const GROUP_TIMEOUT: Duration = Duration::from_secs(30);
 /// with current shards must respond. Otherwise an unrelated leaderless group would keep the stream UPDATING.
 pub(crate) async fn finish_retention(service: &MetadataService, map: &StreamMap) -> Result<(), NodeError> {
     let uid = map.stream.uid;
-    // Only the verdict of a split shows which group has the shards. No further split takes those of an updating stream.
+    // During a split, either half may end up with the shards, so wait for its end. No new split moves the shards of a
+    // stream that is UPDATING.
     let views = &service.metadata.view;
     let Some(view) = views.wait_within(GROUP_TIMEOUT, |view| !view.map.is_splitting(uid)).await else {
         return Err(NodeError::unavailable("a group of the stream is being split"));
@@ -35,11 +36,13 @@ pub(crate) async fn finish_retention(service: &MetadataService, map: &StreamMap)
     let Some(map) = view.map.stream(uid) else { return Ok(()) };
     let stream = &map.stream;
     let Some(retention) = stream.retention_changes.pending else { return Ok(()) };
+
     let new = NewRetention { stream: stream.uid, retention, change: stream.retention_changes.last };
     let deadline = service.metadata.env.clock.monotonic() + GROUP_TIMEOUT;
     let send = |group: GroupId| {
         service.router.call(group, deadline, move |node| async move { node.set_retention(group, new).await })
     };
+
     let holders = map.groups();
     let others = groups_of(service, map).into_iter().filter(|group| !holders.contains(group)).map(|group| {
         let sent = send(group);
@@ -51,6 +54,7 @@ pub(crate) async fn finish_retention(service: &MetadataService, map: &StreamMap)
             }
         }
     });
+
     let finished_change = async {
         try_join_all(holders.iter().map(|group| send(*group))).await?;
         let finish = FinishRetention { uid: stream.uid, change: new.change };
@@ -88,7 +92,8 @@ fn not_begun(service: &MetadataService, begun: &mut BTreeSet<(StreamUid, MapVers
     let view = service.metadata.view.load();
     let pending = |map: &&Arc<StreamMap>| map.stream.retention_changes.pending.is_some();
     let key = |map: &StreamMap| (map.stream.uid, map.stream.retention_changes.last);
-    let (mut now, mut new) = (BTreeSet::new(), Vec::new());
+    let mut now = BTreeSet::new();
+    let mut new = Vec::new();
     for map in view.map.changing_streams().filter(pending) {
         now.insert(key(map));
         if !begun.contains(&key(map)) {

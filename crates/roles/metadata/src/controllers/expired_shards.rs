@@ -30,6 +30,7 @@ async fn forget_expired(service: &MetadataService) {
     if !metadata.group.is_leader() || view.feature_level < CommandKind::RemoveShards.level() {
         return;
     }
+
     // Do not trust the local clock: a shard removed from the catalog can no longer be read.
     let Some(agreed) = service.router.agreed_time(GroupId::METADATA).await else { return };
     for map in view.map.streams() {
@@ -44,7 +45,9 @@ async fn forget_expired(service: &MetadataService) {
         if shards.is_empty() {
             continue;
         }
-        let (count, removal) = (shards.len(), RemoveShards { uid: map.stream.uid, shards, now });
+
+        let count = shards.len();
+        let removal = RemoveShards { uid: map.stream.uid, shards, now };
         match propose(&metadata.group, &removal).await {
             Ok(Ok(_)) => tracing::info!(stream = %map.stream.name, count, "removed expired shards from the catalog"),
             Ok(Err(rejection)) => tracing::debug!(stream = %map.stream.name, %rejection, "shard removal rejected"),
@@ -56,8 +59,8 @@ async fn forget_expired(service: &MetadataService) {
     }
 }
 
-/// The time up to which the groups have expired the shards that look expired at `now`. One time holds for all of them,
-/// because a listing omits every shard that closed before a removed one.
+/// Asks the groups how far they have expired the shards that look expired at `now`. It returns one time for all of
+/// them, because a listing omits every shard that closed before a removed one.
 async fn passed(service: &MetadataService, map: &StreamMap, now: Timestamp) -> Option<Timestamp> {
     let groups = map.expired_shards(now).into_iter().filter_map(|id| Some(map.shard(id)?.group)).collect();
     let deadline = service.metadata.env.clock.monotonic() + QUERY_TIMEOUT;

@@ -4,7 +4,7 @@
 //! proposes the resulting splits and merges for the reshard controller to execute. Its state only limits retries and
 //! logging, so a new leader can start without it.
 
-use crate::metadata::MetadataService;
+use crate::metadata::{Metadata, MetadataService};
 use crate::metrics;
 use crate::propose::propose;
 use anabranch_catalog::{BeginReshard, BeginReshardError, CommandKind, ReshardStep, StreamMap, StreamStatus};
@@ -60,24 +60,31 @@ async fn poll(service: &MetadataService, history: &mut History) {
     };
     let streams: Vec<Arc<StreamMap>> = view.map.streams().filter(is_on_demand).cloned().collect();
     let loads = collect_loads(&service.router, &streams, metadata.env.clock.monotonic() + GROUP_TIMEOUT).await;
-    let (now, wall) = (metadata.env.clock.monotonic(), metadata.env.now());
+
+    let now = metadata.env.clock.monotonic();
+    let wall = metadata.env.now();
     let mut hot_keys = 0;
     for map in &streams {
-        // A plan that exceeds the account's limit would be rejected as a whole.
         let left = metadata.shards_max.saturating_sub(view.map.open_shard_count(map.stream.account));
-        let most = ON_DEMAND_SHARDS_MAX.min(map.open_count().saturating_add(left));
-        let bounds = ShardBounds { least: map.min_shards().unwrap_or(0).min(most), most };
-        let plan = plan(&shards_with_loads(map, &loads, wall), bounds);
+        let plan = plan(&shards_with_loads(map, &loads, wall), bounds(map, left));
         hot_keys += plan.hot_keys.len();
         history.log_hot_keys(map, &plan.hot_keys, now);
         if map.stream.status == StreamStatus::Active && history.may_begin(map, now) && !plan.steps.is_empty() {
             begin(service, map, &plan.steps, history).await;
         }
     }
+
     history.hot_keys.retain(|_, seen| now.saturating_sub(*seen) < HOT_KEY_LOG_EXPIRY);
     history.begun.retain(|uid, _| view.map.stream(*uid).is_some());
     history.cooldown_until.retain(|_, until| now < *until);
     metrics::hot_keys().set(hot_keys as f64);
+}
+
+/// The shard counts that a plan may reach, if the account has `left` more. The catalog would reject a larger plan as a
+/// whole.
+fn bounds(map: &StreamMap, left: u32) -> ShardBounds {
+    let most = ON_DEMAND_SHARDS_MAX.min(map.open_count().saturating_add(left));
+    ShardBounds { least: map.min_shards().unwrap_or(0).min(most), most }
 }
 
 impl History {
@@ -85,7 +92,8 @@ impl History {
     fn log_hot_keys(&mut self, map: &StreamMap, hot_keys: &[HotKey], now: Monotonic) {
         for HotKey { shard, key, per_mille } in hot_keys {
             if self.hot_keys.insert((map.stream.uid, *key), now).is_none() {
-                let (stream, percent) = (&map.stream.name, per_mille / 10);
+                let stream = &map.stream.name;
+                let percent = per_mille / 10;
                 tracing::warn!(%stream, %shard, hash_key = %key, percent, "one key exceeds a shard's write limit");
             }
         }
@@ -101,19 +109,30 @@ impl History {
     }
 }
 
+/// Whether a plan that was made from `map` may be proposed now.
+fn may_propose(metadata: &Metadata, map: &StreamMap) -> bool {
+    // A group reports a shard that has just moved away as idle, so a plan from the time of a split could merge busy
+    // shards.
+    let view = metadata.view.load();
+    let uid = map.stream.uid;
+    if view.map.is_splitting(uid) || view.map.stream(uid).is_none_or(|now| now.groups() != map.groups()) {
+        return false;
+    }
+
+    // New shards need disk space, like those that clients request.
+    view.feature_level >= CommandKind::BeginReshard.level()
+        && metadata.writable.check().is_ok()
+        && metadata.group.check_space().is_ok()
+}
+
 async fn begin(service: &MetadataService, map: &StreamMap, reshapes: &[ShardChange], history: &mut History) {
     let metadata = &service.metadata;
-    let (uid, stream) = (map.stream.uid, &map.stream.name);
-    // A group reports a shard that it has just given up as idle.
-    let view = metadata.view.load();
-    if view.map.is_splitting(uid) || view.map.stream(uid).is_none_or(|now| now.groups() != map.groups()) {
+    if !may_propose(metadata, map) {
         return;
     }
-    let is_known = view.feature_level >= CommandKind::BeginReshard.level();
-    // New shards need disk space, like those that clients request.
-    if !is_known || metadata.writable.check().is_err() || metadata.group.check_space().is_err() {
-        return;
-    }
+
+    let uid = map.stream.uid;
+    let stream = &map.stream.name;
     let command = BeginReshard {
         uid,
         steps: reshapes.iter().map(step).collect(),

@@ -4,7 +4,7 @@
 //! leader can resume (D11).
 
 use crate::controllers::repair::{Outages, note_removal, request_verification};
-use crate::metadata::MetadataService;
+use crate::metadata::{Metadata, MetadataService};
 use crate::metrics;
 use crate::propose::propose;
 use anabranch_catalog::{
@@ -30,17 +30,27 @@ const LEAVE_NOTICE: Duration = Duration::from_secs(8);
 /// The first and the last time that each node was seen down.
 pub(crate) type Downtimes = BTreeMap<NodeId, (Monotonic, Monotonic)>;
 
+/// What the controller keeps between plans. All but `leaving_since` starts again when this replica loses the
+/// leadership.
+struct Controller {
+    led_since: Option<Monotonic>,
+    seen_down: Downtimes,
+    /// When each decommissioned node was first seen to be ready for its removal.
+    leaving_since: BTreeMap<NodeId, Monotonic>,
+    outages: Outages,
+    balancer: Balancer,
+}
+
 /// Places replicas while this replica leads, until the node stops.
 pub(crate) async fn run(service: MetadataService) {
     let metadata = &service.metadata;
     let mut seen = map_of(&service);
-    let mut led_since: Option<Monotonic> = None;
-    let (mut seen_down, mut seen_leaving) = (BTreeMap::new(), BTreeMap::new());
-    let mut outages = Outages::default();
-    let mut balancer = Balancer::new(metadata.placement);
+    let mut controller = Controller::new(metadata, BTreeMap::new());
     let mut measurements = metadata.usage.subscribe();
+    // Both series exist from the start, so that an alert sees their first increase.
     metrics::count_repairs(true, 0);
     metrics::count_repairs(false, 0);
+
     loop {
         tokio::select! {
             () = metadata.env.sleep(POLL_INTERVAL) => {}
@@ -50,39 +60,51 @@ pub(crate) async fn run(service: MetadataService) {
         }
         seen = map_of(&service);
         let now = metadata.env.clock.monotonic();
+
         if !metadata.group.is_leader() {
-            led_since = None;
-            seen_down.clear();
-            outages = Outages::default();
-            balancer = Balancer::new(metadata.placement);
+            controller = Controller::new(metadata, controller.leaving_since);
             continue;
         }
         // A new leader has heard from no node yet, and would count them all as down.
-        if now < *led_since.get_or_insert(now) + DOWN_AFTER {
+        if now < *controller.led_since.get_or_insert(now) + DOWN_AFTER {
             continue;
         }
+
         let view = metadata.view.load();
         let Some(usage) = measurements.borrow_and_update().clone() else { continue };
-        let silent = silent_nodes(&metadata.group.status(), &view.map, &seen_down);
-        let down = down_for(&mut seen_down, &silent, now);
-        let diagnosis = outages.diagnose(metadata, &view, &down, now);
-        let leaving = view.map.nodes().filter(|node| view.map.is_about_to_leave(node.id));
-        seen_leaving = leaving.map(|node| (node.id, seen_leaving.get(&node.id).copied().unwrap_or(now))).collect();
-        let is_on_notice = |node| {
-            !down.contains_key(&node) && seen_leaving.get(&node).is_some_and(|since| now < *since + LEAVE_NOTICE)
-        };
+        controller.plan_and_record(&service, &view, &usage, now).await;
+    }
+}
+
+impl Controller {
+    fn new(metadata: &Metadata, leaving_since: BTreeMap<NodeId, Monotonic>) -> Self {
+        Controller {
+            led_since: None,
+            seen_down: Downtimes::new(),
+            leaving_since,
+            outages: Outages::default(),
+            balancer: Balancer::new(metadata.placement),
+        }
+    }
+
+    /// Plans once, and proposes each step. A failed proposal ends the round, and the next one plans again.
+    async fn plan_and_record(&mut self, service: &MetadataService, view: &ClusterView, usage: &Usage, now: Monotonic) {
+        let metadata = &service.metadata;
+        let silent = silent_nodes(&metadata.group.status(), &view.map, &self.seen_down);
+        let down = down_for(&mut self.seen_down, &silent, now);
+        let diagnosis = self.outages.diagnose(metadata, view, &down, now);
+        self.note_leaving(&view.map, now);
+
         let leaders = metadata.observations.borrow().leaders.clone();
         let time = PlanTime { monotonic: now, wall: metadata.env.now() };
-        let steps = balancer.plan(&view.map, &down, &usage, &diagnosis, &leaders, time);
-        for step in coordination_step(&view.map, &down, &usage).into_iter().chain(steps) {
-            let Some(step) = at_level(step, &view, &down) else { continue };
-            if let Step::RemoveReplica { group: GroupId::METADATA, replica } = step
-                && let Some(own) = view.map.group(GroupId::METADATA).and_then(|group| group.replica(replica))
-                && is_on_notice(own.node)
-            {
+        let steps = self.balancer.plan(&view.map, &down, usage, &diagnosis, &leaders, time);
+
+        for step in coordination_step(&view.map, &down, usage).into_iter().chain(steps) {
+            let Some(step) = at_level(step, view, &down) else { continue };
+            if self.waits_for_notice(&step, &view.map, &down, now) {
                 continue;
             }
-            match record(&service, &step, &usage).await {
+            match record(service, &step, usage).await {
                 Ok(None) if matches!(step, Step::VerifyReplicas { .. }) => {}
                 Ok(None) => {
                     tracing::info!(?step, "placement step recorded");
@@ -96,6 +118,20 @@ pub(crate) async fn run(service: MetadataService) {
             }
         }
     }
+
+    fn note_leaving(&mut self, map: &ShardMap, now: Monotonic) {
+        let leaving = map.nodes().filter(|node| map.is_about_to_leave(node.id));
+        let since = |node| self.leaving_since.get(&node).copied().unwrap_or(now);
+        self.leaving_since = leaving.map(|node| (node.id, since(node.id))).collect();
+    }
+
+    /// Whether `step` would take the catalog from a running node before its [`LEAVE_NOTICE`] is over.
+    fn waits_for_notice(&self, step: &Step, map: &ShardMap, down: &BTreeMap<NodeId, Duration>, now: Monotonic) -> bool {
+        let Step::RemoveReplica { group: GroupId::METADATA, replica } = *step else { return false };
+        let Some(removed) = map.group(GroupId::METADATA).and_then(|group| group.replica(replica)) else { return false };
+        !down.contains_key(&removed.node)
+            && self.leaving_since.get(&removed.node).is_some_and(|since| now < *since + LEAVE_NOTICE)
+    }
 }
 
 /// The form of `step` that the cluster's feature level allows, if any.
@@ -103,7 +139,7 @@ fn at_level(step: Step, view: &ClusterView, down: &BTreeMap<NodeId, Duration>) -
     let allows = |kind: CommandKind| view.feature_level >= kind.level();
     match step {
         Step::RemoveReplica { .. } if allows(CommandKind::DemoteReplica) => Some(step.demoting_first(&view.map, down)),
-        // The member on the most loaded node then becomes the surplus.
+        // Older builds can only add a replica. The group then has one too many, and loses that of its most loaded node.
         Step::MoveReplica { group, node, .. } if !allows(CommandKind::MoveReplica) => {
             Some(Step::AddReplica { group, node })
         }
@@ -116,14 +152,15 @@ fn at_level(step: Step, view: &ClusterView, down: &BTreeMap<NodeId, Duration>) -
 
 /// The nodes that the catalog's leader has not heard from recently. Every node has a replica of the catalog.
 ///
-/// `unheard` sets whether nodes that it has never heard from count as down. For a new leader that is all of them.
+/// With `unheard`, nodes that have not responded to this leader yet count as down too. Right after an election, that
+/// applies to all nodes.
 pub(crate) fn down_nodes(catalog: &GroupStatus, unheard: bool) -> BTreeSet<NodeId> {
     let silent = |other: &&Progress| other.heard_ago.map_or(unheard, |ago| ago > DOWN_AFTER);
     catalog.progress.iter().filter(silent).filter_map(|other| catalog.node_of(other.replica)).collect()
 }
 
-/// Like [`down_nodes`]. A demoted voter leaves the group before it is added as a learner, and stays down meanwhile if it
-/// was `seen` down.
+/// Like [`down_nodes`], but it also has the nodes whose replica is being demoted. Such a replica leaves the Raft group
+/// before it returns as a learner, and meanwhile has no status. It stays down if it was `seen` down.
 fn silent_nodes(catalog: &GroupStatus, map: &ShardMap, seen: &Downtimes) -> BTreeSet<NodeId> {
     let replicas = map.group(GroupId::METADATA).into_iter().flat_map(|group| &group.replicas);
     let absent = replicas.filter(|own| own.state == ReplicaState::Observer && catalog.node_of(own.id).is_none());
@@ -145,10 +182,11 @@ pub(crate) fn down_for(seen: &mut Downtimes, down: &BTreeSet<NodeId>, now: Monot
 
 /// Proposes `step`. Returns the reason if the catalog rejects it, which means that the plan used a stale map.
 async fn record(service: &MetadataService, step: &Step, usage: &Usage) -> Result<Option<String>, NodeError> {
-    let group = &service.metadata.group;
     fn rejection<T, E: ToString>(outcome: Result<T, E>) -> Option<String> {
         outcome.err().map(|rejection| rejection.to_string())
     }
+
+    let group = &service.metadata.group;
     Ok(match *step {
         Step::AddReplica { group: of, node } => rejection(propose(group, &AddReplica { group: of, node }).await?),
         Step::MoveReplica { group: of, replica, node } => {

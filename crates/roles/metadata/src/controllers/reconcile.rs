@@ -20,7 +20,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) async fn run(service: MetadataService) {
     let metadata = &service.metadata;
     let mut next_poll = metadata.env.clock.monotonic() + POLL_INTERVAL;
-    let (mut seen, mut busy) = (BTreeSet::new(), BTreeSet::new());
+    let mut seen = BTreeSet::new();
+    let mut busy = BTreeSet::new();
     // One future per stream, so that a silent group delays only its own streams.
     let mut work = FuturesUnordered::new();
     loop {

@@ -20,6 +20,13 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// A group is unavailable once it has failed this many polls in a row. An election takes less time.
 const FAILED_POLLS_MIN: u32 = 3;
 
+/// The responses to one poll.
+type Reports = BTreeMap<NodeId, Vec<GroupReport>>;
+
+fn report_of<'a>(reports: &'a Reports, replica: &Replica) -> Option<&'a GroupReport> {
+    reports.get(&replica.node)?.iter().find(|own| own.replica == replica.id)
+}
+
 /// What the nodes have reported about their replicas.
 #[derive(Debug, Default)]
 pub(crate) struct Observations {
@@ -35,34 +42,46 @@ pub(crate) struct Observations {
 }
 
 impl Observations {
-    /// Records one poll. A replica without a report stays corrupt if it was, but does not stay verified.
-    pub fn update(&mut self, map: &ShardMap, reports: &BTreeMap<NodeId, Vec<GroupReport>>) {
-        let (before, leaders) = (std::mem::take(&mut self.conditions), leaders_of(reports));
-        let report = |replica: &Replica| reports.get(&replica.node)?.iter().find(|own| own.replica == replica.id);
+    /// Records one poll.
+    pub fn update(&mut self, map: &ShardMap, reports: &Reports) {
+        self.update_conditions(map, reports);
+        self.count_failed_polls(map, reports);
+        self.responding = reports.keys().copied().collect();
+
+        let leaders = leaders_of(reports);
+        self.leaders = leaders.iter().map(|(group, (node, _))| (*group, *node)).collect();
+        let has_aged = |id: &GroupId| leaders.get(id).is_some_and(|(_, leader)| leader.applied >= Some(AGED_LOG_INDEX));
+        self.newly_aged =
+            map.data_groups().map(|group| group.id).filter(|id| has_aged(id) && !map.is_aged(*id)).collect();
+    }
+
+    /// A replica without a report stays corrupt if it was, but does not stay verified.
+    fn update_conditions(&mut self, map: &ShardMap, reports: &Reports) {
+        let before = std::mem::take(&mut self.conditions);
+        let leaders = leaders_of(reports);
         for group in map.groups() {
-            // The members that remain after a removal must commit it, which one that needs a snapshot cannot.
+            // A verified member lets the planner remove a corrupt one. The remaining members must then commit that
+            // removal, which one that needs a snapshot cannot. So no member counts as verified until they have all
+            // caught up.
             let has_caught_up = leaders.get(&group.id).is_some_and(|(_, leader)| {
-                group
-                    .members()
-                    .filter_map(report)
-                    .all(|own| own.condition.is_corrupt() || own.applied >= leader.flushed)
+                let mut members = group.members().filter_map(|member| report_of(reports, member));
+                members.all(|own| own.condition.is_corrupt() || own.applied >= leader.flushed)
             });
+
             for replica in &group.replicas {
-                let condition = match report(replica) {
+                let condition = match report_of(reports, replica) {
                     Some(own) => Some(own.condition).filter(|condition| condition.is_corrupt() || has_caught_up),
                     None => before.get(&replica.id).copied().filter(|condition| condition.is_corrupt()),
                 };
                 self.conditions.insert(replica.id, condition.unwrap_or_default());
             }
         }
-        self.leaders = leaders.iter().map(|(group, (node, _))| (*group, *node)).collect();
-        let has_aged = |id: &GroupId| leaders.get(id).is_some_and(|(_, leader)| leader.applied >= Some(AGED_LOG_INDEX));
-        self.newly_aged =
-            map.data_groups().map(|group| group.id).filter(|id| has_aged(id) && !map.is_aged(*id)).collect();
-        self.responding = reports.keys().copied().collect();
+    }
+
+    fn count_failed_polls(&mut self, map: &ShardMap, reports: &Reports) {
         let is_absent = |voter: &Replica| {
             !reports.contains_key(&voter.node)
-                || report(voter).is_some_and(|own| own.condition == ReplicaCondition::Stopped)
+                || report_of(reports, voter).is_some_and(|own| own.condition == ReplicaCondition::Stopped)
                 || map.node(voter.node).is_none_or(|node| node.state == NodeState::Lost)
         };
         let has_failed = |group: &&Group| {

@@ -37,9 +37,9 @@ const ROUND_STEPS_MAX: usize = 64;
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause before a failed step is retried. Other streams use the permit meanwhile.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
-/// The same after a parent shard has changed its group.
+/// The pause if the step failed because a parent shard has moved to another group.
 const MOVED_RETRY_DELAY: Duration = Duration::from_millis(50);
-/// The same for a stalled round, which can wait for days.
+/// The pause for a stalled round, which can wait for days.
 const STALLED_RETRY_DELAY: Duration = Duration::from_secs(3);
 /// How often the failed steps of one stream are logged.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
@@ -52,12 +52,15 @@ pub(crate) async fn run(service: MetadataService) {
     let permits = Semaphore::new(STREAMS_AT_ONCE);
     let mut running = FuturesUnordered::new();
     let mut busy: BTreeSet<StreamUid> = BTreeSet::new();
+
     loop {
         if metadata.group.is_leader() {
             let view = metadata.view.load();
             for stream in view.map.changing_streams().filter(|map| is_resharding(map)).map(|map| &map.stream) {
                 if busy.insert(stream.uid) {
-                    let (uid, name, permits) = (stream.uid, stream.name.clone(), &permits);
+                    let uid = stream.uid;
+                    let name = stream.name.clone();
+                    let permits = &permits;
                     running.push(async move {
                         reshard_stream(service, uid, &name, permits).await;
                         uid
@@ -65,6 +68,7 @@ pub(crate) async fn run(service: MetadataService) {
                 }
             }
         }
+
         tokio::select! {
             Some(uid) = running.next() => drop(busy.remove(&uid)),
             () = metadata.env.tick(POLL_INTERVAL) => {}
@@ -108,6 +112,7 @@ async fn reshard_stream(service: &MetadataService, uid: StreamUid, name: &Stream
         let permit = if is_stalled || waits_for_majority(service, uid) { None } else { permits.acquire().await.ok() };
         let Err(error) = run_steps(service, uid, &mut timer).await else { return };
         drop(permit);
+
         if !service.metadata.group.is_leader() {
             return;
         }
@@ -116,6 +121,7 @@ async fn reshard_stream(service: &MetadataService, uid: StreamUid, name: &Stream
             env.sleep(MOVED_RETRY_DELAY).await;
             continue;
         }
+
         let now = env.clock.monotonic();
         if now >= next_log {
             tracing::warn!(stream = %name, %error, "reshard step failed; will retry");
@@ -217,14 +223,17 @@ async fn seal_and_commit(
     round: &Round,
     begun: Monotonic,
 ) -> Result<(), NodeError> {
-    let (env, uid) = (&service.metadata.env, map.stream.uid);
+    let env = &service.metadata.env;
+    let uid = map.stream.uid;
     let endings = seal(service, map, round, env.clock.monotonic() + STEP_TIMEOUT).await?;
+
     let commit = CommitReshard { uid, round: round.id, endings, now: env.now() };
     match propose(&service.metadata.group, &commit).await? {
         Ok(_) => {
             let pause = env.clock.monotonic().saturating_sub(begun);
             metrics::reshard_pause().record(pause);
-            let (closed, opened) = (round.parents().len(), round.children.len());
+            let closed = round.parents().len();
+            let opened = round.children.len();
             tracing::info!(stream = %map.stream.name, closed, opened, ?pause, "reshard round committed");
             Ok(())
         }
@@ -264,27 +273,16 @@ async fn seal(
 
 /// Begins the next round towards the target shard count or groups, or ends the scaling when none is left.
 async fn next_round(service: &MetadataService, map: &StreamMap, scaling: Scaling) -> Result<(), NodeError> {
-    let (group, uid, request) = (&service.metadata.group, map.stream.uid, scaling.request);
+    let request = scaling.request;
     let target = NonZeroU32::new(scaling.target).expect("the catalog rejects a target of 0");
     let mut steps = if map.is_rebalancing() { map.rebalance_steps() } else { scaling_steps(map.open_shards(), target) };
     if steps.is_empty() {
-        return match propose(group, &FinishScaling { uid, request }).await? {
-            Ok(_) => {
-                let outcome = if map.is_rebalancing() { "rebalanced" } else { "scaled" };
-                tracing::info!(stream = %map.stream.name, shards = scaling.target, "stream is {outcome}");
-                Ok(())
-            }
-            Err(FinishScalingError::NoStream { .. } | FinishScalingError::NotInProgress { .. }) => Ok(()),
-            // Another step was recorded since the map was read.
-            Err(FinishScalingError::Round { .. } | FinishScalingError::TargetNotReached { .. }) => Ok(()),
-            Err(rejection @ (FinishScalingError::NotBootstrapped | FinishScalingError::FeatureLevel { .. })) => {
-                Err(unexpected(&rejection))
-            }
-        };
+        return finish_scaling(service, map, scaling).await;
     }
+
     steps.truncate(ROUND_STEPS_MAX);
-    let next = ContinueScaling { uid, request, steps, now: service.metadata.env.now() };
-    match propose(group, &next).await? {
+    let next = ContinueScaling { uid: map.stream.uid, request, steps, now: service.metadata.env.now() };
+    match propose(&service.metadata.group, &next).await? {
         Ok(_) | Err(ContinueScalingError::NoStream { .. } | ContinueScalingError::NotInProgress { .. }) => Ok(()),
         Err(ContinueScalingError::Round { .. }) => Ok(()),
         Err(ContinueScalingError::Steps { reason }) => match reason {
@@ -302,6 +300,23 @@ async fn next_round(service: &MetadataService, map: &StreamMap, scaling: Scaling
             | StepsError::ShardIds { .. } => abort(service, map, request, &reason.to_string()).await,
         },
         Err(rejection @ (ContinueScalingError::NotBootstrapped | ContinueScalingError::FeatureLevel { .. })) => {
+            Err(unexpected(&rejection))
+        }
+    }
+}
+
+async fn finish_scaling(service: &MetadataService, map: &StreamMap, scaling: Scaling) -> Result<(), NodeError> {
+    let finish = FinishScaling { uid: map.stream.uid, request: scaling.request };
+    match propose(&service.metadata.group, &finish).await? {
+        Ok(_) => {
+            let outcome = if map.is_rebalancing() { "rebalanced" } else { "scaled" };
+            tracing::info!(stream = %map.stream.name, shards = scaling.target, "stream is {outcome}");
+            Ok(())
+        }
+        Err(FinishScalingError::NoStream { .. } | FinishScalingError::NotInProgress { .. }) => Ok(()),
+        // Another step was recorded since the map was read.
+        Err(FinishScalingError::Round { .. } | FinishScalingError::TargetNotReached { .. }) => Ok(()),
+        Err(rejection @ (FinishScalingError::NotBootstrapped | FinishScalingError::FeatureLevel { .. })) => {
             Err(unexpected(&rejection))
         }
     }

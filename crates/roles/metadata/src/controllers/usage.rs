@@ -5,7 +5,7 @@
 
 use crate::metadata::MetadataService;
 use crate::propose::propose;
-use anabranch_catalog::{CommandKind, SPLITS_LEVEL, SetBusyGroups, ShardMap, busy_groups};
+use anabranch_catalog::{CommandKind, SPLITS_LEVEL, SetBusyGroups, ShardMap, Usage, busy_groups};
 use anabranch_cluster::{NodeUsage, UsageDetail, collect_usage, combine_usage};
 use anabranch_types::{Monotonic, NodeId};
 use std::collections::BTreeMap;
@@ -42,6 +42,15 @@ impl History {
         self.reports.extend(reports);
         self.reports.retain(|node, _| self.reported_at.contains_key(node));
     }
+
+    /// Whether this is the check that is nearest to the end of the interval.
+    fn is_due(&self, map: &ShardMap, previous: &Usage, now: Monotonic) -> bool {
+        let knows_all =
+            map.data_groups().all(|group| previous.groups.contains_key(&group.id) || !map.is_available(group.id));
+        let shards = u32::try_from(previous.shards.values().map(Vec::len).sum::<usize>()).unwrap_or(u32::MAX);
+        let interval = if knows_all { POLL_INTERVAL } else { NEW_GROUP_INTERVAL } + INTERVAL_PER_SHARD * shards;
+        now + NEW_GROUP_INTERVAL / 2 >= self.polled_at + interval
+    }
 }
 
 /// Runs until the node stops.
@@ -62,32 +71,32 @@ async fn poll(service: &MetadataService, history: &mut History) {
     let leads = metadata.group.is_leader();
     if !leads || view.feature_level < CommandKind::SetBusyGroups.level() || map.streams().next().is_none() {
         *history = History::default();
+        // The placement controller waits for a usage, so a leader without measurements publishes an empty one.
         let empty = leads.then(Arc::default);
         if *metadata.usage.borrow() != empty {
             metadata.usage.send_replace(empty);
         }
         return;
     }
+
     let previous = metadata.usage.borrow().clone().unwrap_or_default();
-    let knows_all =
-        map.data_groups().all(|group| previous.groups.contains_key(&group.id) || !map.is_available(group.id));
-    let shards = u32::try_from(previous.shards.values().map(Vec::len).sum::<usize>()).unwrap_or(u32::MAX);
-    let interval = if knows_all { POLL_INTERVAL } else { NEW_GROUP_INTERVAL } + INTERVAL_PER_SHARD * shards;
-    // Poll in the call that is nearest to the end of the interval.
-    if metadata.env.clock.monotonic() + NEW_GROUP_INTERVAL / 2 < history.polled_at + interval {
+    if !history.is_due(map, &previous, metadata.env.clock.monotonic()) {
         return;
     }
+
     // An older node lists no shards, so its traffic would be missing from their sums.
     let detail = if view.feature_level >= SPLITS_LEVEL { UsageDetail::Shards } else { UsageDetail::Groups };
     let nodes = map.nodes().map(|node| node.id).collect();
     let reports = collect_usage(&service.router, nodes, detail, REPORT_TIMEOUT).await;
     let now = metadata.env.clock.monotonic();
     history.record(map, reports, now);
+
     let usage = combine_usage(map, &history.reports).significant(&metadata.placement.thresholds, &previous);
     let groups = busy_groups(map, &usage);
-    let is_due = usage.unsteady.is_empty() && now >= history.next_busy_change && groups != *map.busy_groups();
+    let may_change = usage.unsteady.is_empty() && now >= history.next_busy_change && groups != *map.busy_groups();
     metadata.usage.send_replace(Some(Arc::new(usage)));
-    if is_due {
+
+    if may_change {
         history.next_busy_change = now + BUSY_INTERVAL;
         let command = SetBusyGroups { groups };
         match propose(&metadata.group, &command).await {

@@ -52,7 +52,8 @@ fn differences(times: &BTreeMap<NodeId, WallTimes>) -> BTreeMap<NodeId, i128> {
     let median = stamped.get(stamped.len().saturating_sub(1) / 2).copied().unwrap_or_default();
     let ahead = |time: Timestamp| i128::from(time.as_millis()) - i128::from(median.as_millis());
     let further = |one: &WallTimes| {
-        let (shown, stamped) = (ahead(one.shown), ahead(one.stamped));
+        let shown = ahead(one.shown);
+        let stamped = ahead(one.stamped);
         if shown.abs() > stamped.abs() { shown } else { stamped }
     };
     times.iter().map(|(node, one)| (*node, further(one))).collect()
@@ -95,7 +96,8 @@ pub(crate) mod tests {
     #[test]
     fn a_skewed_clock_stays_skewed_while_too_few_nodes_respond() {
         for seconds in [[0, 72_000, 72_000], [72_000, 0, 0]] {
-            let (mut known, mut times) = (SkewedClocks::default(), clocks(&seconds));
+            let mut known = SkewedClocks::default();
+            let mut times = clocks(&seconds);
             assert_eq!(known.evaluate(&times, 3), BTreeSet::from([NodeId(1)]));
             times.remove(&NodeId(2));
             assert_eq!(known.evaluate(&times, 3), BTreeSet::from([NodeId(1)]), "the second node restarts");
