@@ -136,10 +136,12 @@ impl Job<'_> {
                 let round = async |lock: &Lock<'_>| {
                     let (created, mut newest) = self.round(node, lock, previous.take(), &mut series, options).await?;
                     done(&created);
-                    // The rest can wait, so that a merge does not delay the next backup.
+                    // A merge leaves much garbage. Later rounds delete the rest, so that the next backup starts on
+                    // time.
                     self.delete_objects(lock, &mut newest.garbage, started + interval / 2).await?;
                     Ok(newest)
                 };
+
                 match self.locked(round).await {
                     Ok(newest) => {
                         previous = Some(newest);
@@ -150,6 +152,7 @@ impl Job<'_> {
                     Err(error) if !has_succeeded => return Err(error),
                     Err(error) => (self.report)(&format!("ERROR: backup failed, and will be tried again: {error}")),
                 }
+
                 // Always pause, so that other commands can get the lock.
                 let left = (started + interval).saturating_sub(self.env.clock.monotonic());
                 self.env.sleep(left.max(interval / 5)).await;

@@ -80,16 +80,20 @@ impl Job<'_> {
             let start = self.start(&exports, lock).await?;
             let has_pinned = self.pin_before_recovery(&start, options.take_over).await?;
             let base = self.base(node, &start, options).await?;
+
             let mut upload = Upload::new(self, &exports, &start, base);
             upload.refers_to_tier = options.refers_to_tier;
             let manifest = upload.all(&exports).await?;
             self.repository.check_objects(&manifest).await?;
             self.commit(lock, &manifest, true).await?;
             self.record_backup(node, &manifest, Duration::ZERO).await;
+
             let result = if manifest.is_complete() { "complete" } else { "incomplete" };
             (self.report)(&format!("backup {} is {result}", manifest.id));
             self.warn_of_given_up_records(&manifest);
             let mut created = upload.created(&manifest);
+
+            // If the cluster has lost records, only the older backups may still have them.
             if !upload.shared.has_diverged.get() && !has_pinned && options.keep != Keep::default() {
                 let (deleted, mut garbage) =
                     self.prune_own(lock, &mut Inventory::default(), manifest.cluster, options.keep).await?;
@@ -142,13 +146,22 @@ impl Job<'_> {
 
     /// The part of a [`Start`] that comes from the location.
     pub(crate) async fn begin(&self, lock: &Lock<'_>) -> Result<Start, BackupError> {
-        let (now, ids) = (self.env.clock.wall(), self.repository.ids().await?);
+        let now = self.env.clock.wall();
+        let ids = self.repository.ids().await?;
         // Ids stay in order even if this clock is behind.
         let newest = ids.iter().rev().find_map(|id| time_of(id)).unwrap_or_default();
         let created = now.max(newest.plus(Duration::from_millis(1)));
         let corrupt = if lock.top.contains_key(CORRUPT) { self.corrupt_objects().await? } else { BTreeMap::new() };
-        let (cluster, coordination, accounts) = Default::default();
-        Ok(Start { id: id_at(created), created, ids, cluster, corrupt, coordination, outdated_tables: None, accounts })
+        Ok(Start {
+            id: id_at(created),
+            created,
+            ids,
+            cluster: ClusterInfo::default(),
+            corrupt,
+            coordination: Snapshot::default(),
+            outdated_tables: None,
+            accounts: Bytes::new(),
+        })
     }
 
     /// Admits the cluster. Returns its newest backup, and its records that the repository already has.
@@ -162,6 +175,7 @@ impl Job<'_> {
         if take_over {
             self.repository.write(OWNER.to_owned(), pack(&cluster.id, &[])).await?;
         }
+
         if cluster.generation == Counter::GENERATION_MAX {
             self.warn(
                 "this cluster has the last recovery generation, as a drill does, so its backups cannot be restored",
@@ -170,16 +184,19 @@ impl Job<'_> {
         if start.created > self.env.clock.wall().plus(CLOCK_SKEW_MAX) {
             self.warn("the newest backup is dated in the future, and so are all later ones: check the clocks");
         }
+
         if cluster.generation > 0 && self.repository.generation(cluster.generation).await?.is_none() {
             // A restore with `--generation` has not recorded it, and the restore of an older backup must stay above it.
             self.repository.record_generation(cluster.generation, cluster.id, &start.ids).await?;
         }
+
         let unfinished = self.repository.unfinished().await?.filter(|(of, _)| *of == cluster.id);
         let streams = unfinished.map(|(_, streams)| streams).or_else(|| own.as_ref().map(|own| own.streams.clone()));
         Ok((own, streams.unwrap_or_default()))
     }
 
-    /// Like [`Job::admitted`], without the streams that have lost an object or have unwanted references.
+    /// The records that the new backup can take over from earlier ones. Like [`Job::admitted`], but it leaves out the
+    /// streams that have lost an object, or that refer to the tier although this backup must not.
     pub(crate) async fn base(
         &self,
         node: &dyn Node,
@@ -194,10 +211,17 @@ impl Job<'_> {
         if let Some(newest) = &newest {
             self.add_histories(start, newest, &mut streams).await?;
         }
+
         if !options.refers_to_tier && streams.values().any(|records| !records.tier.is_empty()) {
             (self.report)("the last backup refers to the tier; uploading those streams whole");
             streams.retain(|_, records| records.tier.is_empty());
         }
+        self.forget_lost_objects(start, &mut streams).await?;
+        Ok(streams)
+    }
+
+    /// Removes each stream with a missing or truncated object, unless `backup verify` has listed that for repair.
+    async fn forget_lost_objects(&self, start: &Start, streams: &mut Streams) -> Result<(), BackupError> {
         let sizes = self.repository.sizes(OBJECTS).await?;
         streams.retain(|_, records| {
             let objects = records.segments.iter().map(|segment| &segment.object);
@@ -206,7 +230,7 @@ impl Job<'_> {
             self.warn(format!("{} is missing or truncated; uploading its stream again", lost.name));
             false
         });
-        Ok(streams)
+        Ok(())
     }
 
     /// Writes the manifest. `has_unfinished` is whether the location may hold the progress of this or an earlier run.
@@ -259,7 +283,8 @@ impl Upload<'_> {
 
     /// Uploads `state` and its origin.
     pub(crate) async fn manifest(&mut self, state: &State, origin: &Origin) -> Result<Manifest, BackupError> {
-        let (Start { id, created, cluster, .. }, coordination) = (self.start, &state.coordination);
+        let Start { id, created, cluster, .. } = self.start;
+        let coordination = &state.coordination;
         Ok(Manifest {
             id: id.clone(),
             created: *created,

@@ -19,7 +19,8 @@ use futures::{FutureExt, StreamExt, TryStreamExt};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::Mutex;
 
-/// A restore holds the size of so many full segments. Two of the larger ones of a continuous backup fit.
+/// The memory for downloaded segments, counted in full ones. A continuous backup merges segments into larger ones, of
+/// which two still fit.
 const HELD_SEGMENTS: u64 = 6;
 /// The bytes of records in flight to the cluster, which may be serving other streams.
 const SENT_BYTES: u64 = 12 << 20;
@@ -86,8 +87,8 @@ impl Import<'_, '_> {
         let expired = done.iter().filter(|segment| segment.last_arrival < self.horizon);
         let mut imported = Imported { expiring: expired.map(|segment| segment.records).sum(), gaps: Vec::new() };
 
-        // Only the budget pauses the reads, because a full channel would also stall the downloads in progress. A stream
-        // reserves in order, so its later segments never hold the memory that its next one needs.
+        // Download ahead, as far as the memory budget allows. The channel never fills, because that would also stall
+        // the downloads in progress. Memory is reserved in order, so later segments never hold what the next one needs.
         let (sender, mut fetched) = mpsc::channel(left.len());
         let reserved = futures::stream::iter(left)
             .then(|segment| self.shared.held.take(segment.object.bytes).map(move |memory| (segment, memory)));
@@ -154,7 +155,8 @@ impl Import<'_, '_> {
     /// Returns how many of the records expire at once. Leaves out those that had expired at the backup, which a longer
     /// retention period would otherwise bring back (I11).
     async fn send(&self, pages: Vec<Page>) -> Result<u64, BackupError> {
-        let (mut lists, mut expiring) = (BTreeMap::<ShardId, Vec<Vec<u8>>>::new(), 0);
+        let mut lists: BTreeMap<ShardId, Vec<Vec<u8>>> = BTreeMap::new();
+        let mut expiring = 0;
         for (shard, chunks) in pages {
             let Some(position) = self.records.shards.get(&shard) else { continue };
             let mut list = Vec::new();
@@ -163,13 +165,15 @@ impl Import<'_, '_> {
             let is_needed =
                 |chunk: &StoredChunk| chunk.arrival() >= position.visible_from && chunk.last() >= referenced_to;
             for chunk in chunks.into_iter().filter(is_needed) {
-                // A backup shares objects with those from before a trim.
+                // The segment may be from before a trim, because backups share their objects.
                 let Some(chunk) = chunk.starting_at(kept_from).map_err(crate::error::unreadable)? else { continue };
                 chunk.write(&mut list);
                 expiring += if chunk.arrival() < self.horizon { chunk.record_count() } else { 0 };
             }
             lists.entry(shard).or_default().push(list);
         }
+
+        // Shards are imported concurrently, and the lists of each in order.
         let shards = futures::stream::iter(lists).map(Ok::<_, BackupError>);
         let imports = shards.try_for_each_concurrent(SHARDS_AT_ONCE, |(shard, lists)| async move {
             for list in lists {
@@ -181,7 +185,9 @@ impl Import<'_, '_> {
         imports.await.map(|()| expiring)
     }
 
-    /// How many of the segments an earlier run has certainly imported.
+    /// How many of the segments an earlier run has certainly imported. They are imported in order, so a segment whose
+    /// first chunk is in the cluster proves all earlier ones. An import without chunks returns a shard's newest
+    /// counter.
     async fn imported_segments(&self) -> Result<usize, BackupError> {
         let mut newest: BTreeMap<ShardId, Option<Counter>> = BTreeMap::new();
         for (place, segment) in self.records.segments.iter().enumerate().skip(1).rev() {
@@ -190,7 +196,7 @@ impl Import<'_, '_> {
                 let call = Call::ImportChunks(self.uid, shard);
                 newest.insert(shard, self.node.query::<Option<Counter>>(call, &[]).await?.0);
             }
-            // A shard has the records in the tier from the start.
+            // A chunk that the tier has too proves nothing, because those are imported before any segment.
             if first >= self.records.referenced_to(shard) && newest.get(&shard).copied().flatten() >= Some(first) {
                 return Ok(place);
             }

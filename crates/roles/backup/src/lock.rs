@@ -42,7 +42,8 @@ impl Lock<'_> {
         if self.repository.exists(&self.name).await? {
             return Ok(());
         }
-        let (location, seconds) = (&self.repository.location, LEASE.as_secs());
+        let location = &self.repository.location;
+        let seconds = LEASE.as_secs();
         failed(format!(
             "another command took the lock of {location} after this one stalled for {seconds} s: run it again"
         ))
@@ -103,7 +104,8 @@ impl Job<'_> {
     ) -> Result<T, BackupError> {
         let result = async {
             let lock = self.acquire().await?;
-            let (work, renewals) = (pin!(work(&lock)), pin!(self.renew(&lock)));
+            let work = pin!(work(&lock));
+            let renewals = pin!(self.renew(&lock));
             match select(work, renewals).await {
                 Either::Left((result, _)) => result,
                 Either::Right((Err(lost), _)) => Err(lost),
@@ -126,7 +128,8 @@ impl Job<'_> {
     }
 
     async fn acquire(&self) -> Result<Lock<'_>, BackupError> {
-        let (repository, started) = (self.repository, self.env.clock.monotonic());
+        let repository = self.repository;
+        let started = self.env.clock.monotonic();
         for attempt in 0.. {
             let token = self.env.random.u128();
             let name = name_of(token);

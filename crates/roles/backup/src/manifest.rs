@@ -240,7 +240,8 @@ impl Unread {
     pub fn describe(&self) -> MissingRange {
         let [from, until] =
             [self.from, self.until].map(|at| SequenceNumber::of_record(self.shard, at, Timestamp::EPOCH));
-        let (stream, shard_id) = (self.stream.clone(), self.shard.shard.to_string());
+        let stream = self.stream.clone();
+        let shard_id = self.shard.shard.to_string();
         MissingRange { stream, shard_id, from: from.to_string(), until: until.to_string() }
     }
 }

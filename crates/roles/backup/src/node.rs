@@ -42,7 +42,8 @@ impl dyn Node + '_ {
     /// Reads all tables and consumer groups at one point in time.
     pub(crate) async fn coordination(&self, env: &Env) -> Result<Snapshot, BackupError> {
         for _ in 0..SNAPSHOT_ATTEMPTS {
-            let (snapshot, mut bytes) = (env.random.u128(), Vec::<u8>::new());
+            let snapshot = env.random.u128();
+            let mut bytes = Vec::<u8>::new();
             loop {
                 let call = Call::ExportCoordination { snapshot, offset: bytes.len() as u64 };
                 let (size, page) = self.query::<Option<u64>>(call, &[]).await?;

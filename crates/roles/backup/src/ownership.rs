@@ -19,7 +19,9 @@ impl Job<'_> {
         ids: &[String],
         take_over: bool,
     ) -> Result<Option<Manifest>, BackupError> {
-        let (mut own, mut newer) = (None, None);
+        let mut own = None;
+        // The cluster and the generation of the newest backup, if that is another cluster's.
+        let mut newer = None;
         for id in ids.iter().rev() {
             match survivable(self.repository.manifest(id).await)? {
                 Ok(manifest) if manifest.cluster == cluster.id => {
@@ -30,11 +32,13 @@ impl Job<'_> {
                 Err(fault) => self.warn(format!("the manifest of backup {id} {fault}")),
             }
         }
+
         let location = &self.repository.location;
         let owner: Option<u128> = survivable(self.repository.read_value(OWNER).await)?.ok();
         let reason = match (&own, newer) {
             _ if take_over || ids.is_empty() => return Ok(own),
-            // Not `NotOwner`: a series must continue once its endpoint leads to the recovered nodes again.
+            // `NotOwner` would end a continuous backup, which must go on once its endpoint leads to the recovered
+            // nodes.
             (Some(own), _) if own.generation > cluster.generation => return failed(outdated(cluster, own)),
             (Some(_), None) => return Ok(own),
             // This cluster is still running, so the one that was restored from its backups has not replaced it.
@@ -47,6 +51,7 @@ impl Job<'_> {
             (None, None) => format!("{location} holds only unreadable backups, which may be those of another cluster"),
             (_, Some((other, _))) => format!("{location} holds the backups of another cluster, {}", ClusterId(other)),
         };
+
         let remedy = match cluster.restored_from {
             _ if own.is_some() => "stop the backups of one of the two, and pass --take-over once with the other",
             Some(_) => "do not back up a drill; if this cluster replaces that one, pass --take-over once",

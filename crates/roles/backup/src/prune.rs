@@ -50,6 +50,30 @@ pub struct Pruned {
     pub deleted_bytes: u64,
 }
 
+/// The backups that stay however old they are, because the newer ones might not be restorable.
+struct Fallbacks<'i> {
+    /// The newest one that is not known to be corrupt.
+    intact: Option<&'i str>,
+    /// The best one without gaps.
+    whole: Option<&'i str>,
+    /// The best one that does not need the tier.
+    copy: Option<&'i str>,
+}
+
+impl<'i> Fallbacks<'i> {
+    /// `backups` are oldest first.
+    fn among(backups: &[(&'i str, Backup)]) -> Self {
+        let intact = backups.iter().rfind(|(_, backup)| !backup.is_corrupt).map(|(id, _)| *id);
+
+        let whole = backups.iter().filter(|(_, backup)| !backup.has_gaps);
+        let whole = whole.max_by_key(|(id, backup)| (!backup.is_corrupt, *id)).map(|(id, _)| *id);
+
+        let copies = backups.iter().filter(|(_, backup)| !backup.refers_to_tier);
+        let copy = copies.max_by_key(|(id, backup)| (!backup.is_corrupt, !backup.has_gaps, *id)).map(|(id, _)| *id);
+        Fallbacks { intact, whole, copy }
+    }
+}
+
 /// The names and sizes of objects that no backup will ever use again.
 pub(crate) type Garbage = BTreeMap<String, u64>;
 
@@ -65,8 +89,10 @@ impl Job<'_> {
             let ids: Vec<String> = inventory.owners.keys().cloned().collect();
             options.ids.iter().try_for_each(|id| self.repository.find(&ids, Some(id)).map(drop))?;
             let cluster = self.choose_cluster(&inventory.owners, options)?;
+
             let (deleted, mut garbage) = self.delete_backups(lock, &mut inventory, cluster, options).await?;
-            let (deleted_objects, deleted_bytes) = (garbage.len() as u64, garbage.values().sum());
+            let deleted_objects = garbage.len() as u64;
+            let deleted_bytes = garbage.values().sum();
             self.delete_objects(lock, &mut garbage, Monotonic::MAX).await?;
             Ok(Pruned { deleted, deleted_objects, deleted_bytes })
         }))
@@ -94,7 +120,8 @@ impl Job<'_> {
     fn choose_cluster(&self, owners: &Owners, options: &PruneOptions) -> Result<Option<u128>, BackupError> {
         let clusters = owners.values().flatten().map(|of| (ClusterId(of.cluster).to_string(), of.cluster));
         let clusters: BTreeMap<String, u128> = clusters.collect();
-        let (location, names) = (&self.repository.location, clusters.keys().cloned().collect::<Vec<_>>().join(", "));
+        let location = &self.repository.location;
+        let names = clusters.keys().cloned().collect::<Vec<_>>().join(", ");
         match &options.cluster {
             Some(name) if !clusters.contains_key(name) => failed(format!(
                 "{location} has no backups of cluster {name:?}: `anabranch backup ls` lists its backups"
@@ -106,7 +133,8 @@ impl Job<'_> {
         }
     }
 
-    /// Manifests go first, so that an interruption leaves no incomplete backup.
+    /// Deletes the backups' manifests, and returns their ids and the objects that are now unused. The caller deletes
+    /// those afterwards, so that an interruption leaves no incomplete backup.
     async fn delete_backups(
         &self,
         lock: &Lock<'_>,
@@ -115,15 +143,41 @@ impl Job<'_> {
         options: &PruneOptions,
     ) -> Result<(Vec<String>, Garbage), BackupError> {
         let owners = inventory.owners.clone();
+        let doomed = self.choose_doomed(lock, &owners, cluster, options).await?;
+        let garbage = self.garbage(inventory, &doomed).await?;
+
+        for id in &doomed {
+            lock.confirm().await?;
+            self.repository.delete(&format!("{MANIFESTS}/{id}")).await?;
+        }
+        for (name, _) in pins(lock).filter(|(_, id)| doomed.contains(id) || !owners.contains_key(*id)) {
+            self.repository.delete(&name.replacen(PIN, SKIPPED, 1)).await?;
+            self.repository.delete(name).await?;
+        }
+
+        if lock.top.contains_key(CORRUPT) {
+            let mut corrupt = self.corrupt_objects().await?;
+            corrupt.retain(|name, _| !garbage.contains_key(name));
+            // The disk may be full, and a stale entry is harmless.
+            let _stale = self.write_corrupt_objects(&corrupt).await;
+        }
+        Ok((doomed.into_iter().map(str::to_owned).collect(), garbage))
+    }
+
+    /// The backups that `options` name, and those of `cluster` that no rule keeps.
+    async fn choose_doomed<'i>(
+        &self,
+        lock: &Lock<'_>,
+        owners: &'i Owners,
+        cluster: Option<u128>,
+        options: &'i PruneOptions,
+    ) -> Result<BTreeSet<&'i str>, BackupError> {
         let mut doomed: BTreeSet<&str> = options.ids.iter().map(String::as_str).collect();
         let own = owners.iter().filter(|(id, _)| !doomed.contains(id.as_str()));
         let own = own.filter_map(|(id, backup)| Some((id.as_str(), backup.filter(|of| Some(of.cluster) == cluster)?)));
         let own: Vec<(&str, Backup)> = own.collect();
-        let intact = own.iter().rfind(|(_, backup)| !backup.is_corrupt).map(|(id, _)| *id);
-        let whole = own.iter().filter(|(_, backup)| !backup.has_gaps);
-        let whole = whole.max_by_key(|(id, backup)| (!backup.is_corrupt, *id)).map(|(id, _)| *id);
-        let copies = own.iter().filter(|(_, backup)| !backup.refers_to_tier);
-        let copy = copies.max_by_key(|(id, backup)| (!backup.is_corrupt, !backup.has_gaps, *id)).map(|(id, _)| *id);
+        let Fallbacks { intact, whole, copy } = Fallbacks::among(&own);
+
         for id in options.keep.expired(&own, self.env.clock.wall().min(lock.acquired())) {
             if Some(id) == intact {
                 self.warn(format!("kept backup {id}, because all newer ones are corrupt"));
@@ -141,28 +195,17 @@ impl Job<'_> {
                 doomed.insert(id);
             }
         }
-        // The others are deleted in favour of these, which may have been read long ago.
+
+        // The inventory may be old. Check that the fallbacks are still readable, before others are deleted in their
+        // favour.
         for id in BTreeSet::from([intact, whole, copy]).into_iter().flatten() {
             self.repository.manifest(id).await?;
         }
-        let garbage = self.garbage(inventory, &doomed).await?;
-        for id in &doomed {
-            lock.confirm().await?;
-            self.repository.delete(&format!("{MANIFESTS}/{id}")).await?;
-        }
-        for (name, _) in pins(lock).filter(|(_, id)| doomed.contains(id) || !owners.contains_key(*id)) {
-            self.repository.delete(&name.replacen(PIN, SKIPPED, 1)).await?;
-            self.repository.delete(name).await?;
-        }
-        if lock.top.contains_key(CORRUPT) {
-            let mut corrupt = self.corrupt_objects().await?;
-            corrupt.retain(|name, _| !garbage.contains_key(name));
-            // The disk may be full, and a stale entry is harmless.
-            let _stale = self.write_corrupt_objects(&corrupt).await;
-        }
-        Ok((doomed.into_iter().map(str::to_owned).collect(), garbage))
+        Ok(doomed)
     }
 
+    /// Whether a pin still keeps backup `id`.
+    ///
     /// A wrong clock makes every pin look old. The first prune that finds only old pins therefore leaves a mark, and
     /// they end a day after it.
     async fn stays_pinned(&self, lock: &Lock<'_>, id: &str) -> Result<bool, BackupError> {
@@ -205,7 +248,9 @@ impl Job<'_> {
             .values()
             .flat_map(|records| &records.segments)
             .for_each(|segment| _ = unused.remove(&segment.object.name));
-        // An object that no manifest names is left over from an interrupted run. Only a single cluster proves whose.
+
+        // An object that no manifest names is left over from an interrupted run. If several clusters use the location,
+        // it could be that of another one, so it stays.
         unused.retain(|name, _| {
             let Some(uploader) = uploader_of(name) else { return false };
             let is_ours = clusters.len() == 1 || of_doomed.contains(name) || doomed.contains(uploader);
@@ -221,7 +266,8 @@ impl Job<'_> {
         garbage: &mut Garbage,
         until: Monotonic,
     ) -> Result<(), BackupError> {
-        let (mut deleted, mut confirmed) = (0, Monotonic::ZERO);
+        let mut deleted = 0;
+        let mut confirmed = Monotonic::ZERO;
         while !garbage.is_empty() && (deleted < DELETES_PER_CONFIRMATION || self.env.clock.monotonic() < until) {
             if deleted % DELETES_PER_CONFIRMATION == 0 || self.env.clock.monotonic() > confirmed + CONFIRMATION_TIME {
                 confirmed = self.env.clock.monotonic();
@@ -237,15 +283,19 @@ impl Job<'_> {
 }
 
 impl Keep {
-    /// The backups that no rule keeps. `backups` are oldest first. One from after `now` ages no other.
+    /// The backups that no rule keeps. `backups` are oldest first. Ages count from the newest one, or from `now` if
+    /// that is earlier.
     fn expired<'i>(self, backups: &[(&'i str, Backup)], now: Timestamp) -> Vec<&'i str> {
         let Some((_, newest)) = backups.last().filter(|_| self != Keep::default()) else { return Vec::new() };
         let old = &backups[..backups.len().saturating_sub(self.count.map_or(1, NonZeroUsize::get))];
-        // A long pause looks like a clock that is ahead, so it ages no backup until a day of backups follows it.
+
+        // A pause of over a day between two backups may be a clock that has jumped ahead. It does not count towards the
+        // ages until a day of backups has followed it.
         let proven = newest.created.minus(PROVEN_AFTER);
         let before = backups.iter().rposition(|(_, backup)| backup.created <= proven);
         let pause = before.and_then(|at| Some(backups.get(at + 1)?.1.created.millis_since(backups[at].1.created)));
         let pause = pause.map(Duration::from_millis).filter(|pause| *pause > PROVEN_AFTER).unwrap_or_default();
+
         let horizon = self.duration.map(|span| newest.created.minus(pause).min(now).minus(span));
         old.iter().filter(|(_, old)| horizon.is_none_or(|horizon| old.created < horizon)).map(|(id, _)| *id).collect()
     }

@@ -23,16 +23,19 @@ impl Upload<'_> {
     /// Replaces the segments that `backup verify` has found corrupt. Returns `None` and changes nothing if it could not
     /// locate their records, and otherwise whether there were any.
     pub async fn repair(&mut self, stream: &StreamMap, label: &str) -> Result<Option<bool>, BackupError> {
-        let (uid, corrupt) = (stream.stream.uid, &self.start.corrupt);
+        let uid = stream.stream.uid;
+        let corrupt = &self.start.corrupt;
         let holes_of = |segment: &Segment| corrupt.get(&segment.object.name);
         let records = self.streams.get(&uid).filter(|records| records.segments.iter().any(|of| holes_of(of).is_some()));
         let Some(mut records) = records.cloned() else { return Ok(Some(false)) };
         if records.segments.iter().any(|segment| holes_of(segment) == Some(&None)) {
             return Ok(None);
         }
+
         (self.job.report)(&format!("{label}: uploading the records of corrupt objects again"));
         // Neighbouring corrupt segments share holes, and each is filled once.
-        let (mut filled, mut done) = (Filled::default(), BTreeMap::new());
+        let mut filled = Filled::default();
+        let mut done = BTreeMap::new();
         for segment in records.segments {
             let Some(Some(holes)) = holes_of(&segment) else {
                 filled.segments.push(segment);
@@ -46,6 +49,7 @@ impl Upload<'_> {
             }
             self.close(&mut filled).await?;
         }
+
         records.segments = filled.segments;
         records.unread.append(&mut filled.unread);
         self.streams.insert(uid, records);
@@ -56,7 +60,8 @@ impl Upload<'_> {
     pub async fn fill_gaps(&mut self, stream: &StreamMap) -> Result<bool, BackupError> {
         let uid = stream.stream.uid;
         let records = self.streams.entry(uid).or_default();
-        let (before, shards) = (records.unread.clone(), records.shards.clone());
+        let before = records.unread.clone();
+        let shards = records.shards.clone();
         let mut after = Vec::new();
         for gap in &before {
             let mut filled = Filled::default();
@@ -85,7 +90,9 @@ impl Upload<'_> {
     ) -> Result<(), BackupError> {
         let referenced_to = self.streams.get(&stream.stream.uid).map(|records| records.referenced_to(shard));
         let start = range.start.max(referenced_to.unwrap_or_default());
-        let (mut from, mut lacks_from) = (start, start);
+        let mut from = start;
+        // The counter after the last copied chunk, where a gap would begin.
+        let mut lacks_from = start;
         while from < range.end {
             let (read, mut chunks) = self.export(stream.stream.uid, shard, from).await?;
             chunks.retain(|chunk| (from..range.end).contains(&chunk.last()));
@@ -94,6 +101,7 @@ impl Upload<'_> {
             if self.is_full(&filled.open) {
                 self.close(filled).await?;
             }
+
             if read.is_gap {
                 Unread::note(&mut filled.unread, stream, shard, lacks_from..read.page.next.min(range.end));
             }
@@ -118,16 +126,19 @@ impl Upload<'_> {
     async fn insert(&mut self, uid: StreamUid, gap: &Unread, new: Vec<Segment>) -> Result<bool, BackupError> {
         let Some(arrival) = new.last().map(|segment| segment.last_arrival) else { return Ok(true) };
         let old = &self.streams[&uid].segments;
-        let (mut replaced, mut parts) = (old.len()..old.len(), <(OpenSegment, OpenSegment)>::default());
+        let mut replaced = old.len()..old.len();
+        let mut parts = <(OpenSegment, OpenSegment)>::default();
         for (place, segment) in old.iter().enumerate().filter(|(_, segment)| segment.last_arrival >= arrival) {
             let Some(pages) = self.read_pages(segment).await? else { return Ok(false) };
             let (earlier, later) = split(&pages, gap.shard.shard, gap.until);
             if later.first.is_some() {
-                (replaced, parts) = (place..place + 1, (earlier, later));
+                replaced = place..place + 1;
+                parts = (earlier, later);
                 break;
             }
         }
-        let (earlier, later) = (self.store(parts.0).await?, self.store(parts.1).await?);
+        let earlier = self.store(parts.0).await?;
+        let later = self.store(parts.1).await?;
         let segments = &mut self.streams.entry(uid).or_default().segments;
         drop(segments.splice(replaced, earlier.into_iter().chain(new).chain(later)));
         Ok(true)

@@ -143,6 +143,8 @@ impl Repository {
         self.write_as(version, name, pack(value, &rest)).await.map(drop)
     }
 
+    /// Reads a value, and the parts that later versions append to it: gaps and problems, references to the tier, and
+    /// histories. Returns the problems, and adds the rest to the value's `streams`.
     async fn read_with_gaps<T: DeserializeOwned>(
         &self,
         name: &str,
@@ -150,10 +152,11 @@ impl Repository {
     ) -> Result<(T, Vec<String>), BackupError> {
         let (version, _, body) = self.read_any(name, VERSION_WITH_REFERENCES).await?;
         let (mut value, rest) = unpack::<T>(&body).map_err(|_| self.corrupt(name, "it cannot be decoded"))?;
-        // The checksum does not cover the version, so each part counts with any.
+        // The checksum does not cover the version. A part that is present is therefore read, whatever the version is.
         if version == VERSION && rest.is_empty() {
             return Ok((value, Vec::new()));
         }
+
         let ((gaps, problems), rest) = unpack::<(BTreeMap<StreamUid, Vec<Unread>>, _)>(&rest)
             .map_err(|_| self.corrupt(name, "it cannot be decoded"))?;
         for (uid, gaps) in gaps {
@@ -162,11 +165,13 @@ impl Repository {
         if version != VERSION_WITH_REFERENCES && rest.is_empty() {
             return Ok((value, problems));
         }
+
         let (references, rest) =
             unpack::<BTreeMap<StreamUid, _>>(&rest).map_err(|_| self.corrupt(name, "it cannot be decoded"))?;
         for (uid, references) in references {
             streams(&mut value).entry(uid).or_default().tier = references;
         }
+
         if !rest.is_empty() {
             for (uid, history) in self.decode::<BTreeMap<StreamUid, _>>(name, &rest)? {
                 streams(&mut value).entry(uid).or_default().history = Some(history);
@@ -261,7 +266,8 @@ impl Repository {
     }
 
     async fn write_as(&self, version: u8, name: String, body: Bytes) -> Result<ObjectRef, BackupError> {
-        let (bytes, checksum) = ((HEADER_BYTES + body.len()) as u64, crc_fast::crc32_iscsi(&body));
+        let bytes = (HEADER_BYTES + body.len()) as u64;
+        let checksum = crc_fast::crc32_iscsi(&body);
         let header = [&MAGIC[..], &[version][..], &checksum.to_be_bytes()[..]].concat();
         let payload = PutPayload::from_iter([Bytes::from(header), body]);
         self.put(&name, payload).await?;

@@ -1,5 +1,22 @@
-//! Restores a backup into an empty cluster, or chosen streams into any cluster. Every step is idempotent, so an
-//! interrupted restore can be run again.
+//! Restores a backup into an empty cluster, or chosen streams into any cluster.
+//!
+//! A backup has three parts. The *manifest* lists its objects. The *state* has each stream's rows of the catalog (its
+//! *image*), the tables, and the progress of consumer groups and queues. *Segments* hold the records, as chunks with
+//! their original sequence numbers. This code runs in the command. It reads those parts, and sends them as [`Call`]s to
+//! one node, whose side is in `service/restore.rs`.
+//!
+//! 1. Choose the backup, and *pin* it: an object at the location keeps a prune from deleting it.
+//! 2. Check the backup and the cluster, and choose a recovery generation above all earlier ones. New records carry it,
+//!    so their numbers are above those of every record that was lost.
+//! 3. Record the restore in the catalog. From now on, clients cannot see what it creates.
+//! 4. Create the streams, with all their shards open.
+//! 5. Import the records that only the tier has, and then the tables and consumer groups.
+//! 6. For each stream, import its segments in order, and then its queues. Seal the shards that were closed in the
+//!    backup.
+//! 7. Finish the restore in the catalog, which shows everything to clients at once.
+//!
+//! Every step is idempotent, and the command keeps no local state. A second run finds the *pending* restore in the
+//! catalog, takes its backup and generation, and repeats the steps. It skips the segments that the shards already have.
 
 mod choice;
 mod formats;
@@ -12,7 +29,7 @@ use crate::call::Call;
 use crate::error::{BackupError, failed, survivable, unreadable};
 use crate::expiring;
 use crate::gap::Gap;
-use crate::import::{Import, Imports, Skipped};
+use crate::import::{Import, Imported, Imports, Skipped};
 use crate::job::{Job, mebibytes};
 use crate::manifest::{Manifest, State, Summary, stream_of};
 use crate::node::{Node, STREAMS_AT_ONCE};
@@ -92,6 +109,21 @@ impl Restored {
     }
 }
 
+/// A backup that has passed the checks, reduced to what the options select.
+struct Prepared {
+    manifest: Manifest,
+    state: State,
+    /// The result so far.
+    restored: Restored,
+}
+
+struct ImportedStream {
+    name: String,
+    imported: Imported,
+    /// Whether all its records are older than its retention period.
+    has_expired: bool,
+}
+
 /// Adds the ways past an unreadable segment to its error.
 pub(crate) fn with_remedy(error: BackupError) -> BackupError {
     let BackupError::Object { .. } = error else { return error };
@@ -99,6 +131,7 @@ pub(crate) fn with_remedy(error: BackupError) -> BackupError {
     BackupError::Failed(format!("{error}: {remedy}"))
 }
 
+/// Adds the ways past an unreadable manifest or state to its error.
 fn use_another(error: BackupError) -> BackupError {
     let BackupError::Object { .. } = error else { return error };
     BackupError::Failed(format!("{error}: repair it from a copy, or choose another backup with --id"))
@@ -132,6 +165,7 @@ impl Job<'_> {
             if !options.streams.is_empty() {
                 target.check_level("--stream")?;
             }
+
             let id = self.choose_and_pin(&target, options).await?;
             let pin = pin_of(&id, &target, options);
             let mut skipped = self.skipped(&target, &pin).await?;
@@ -139,10 +173,16 @@ impl Job<'_> {
                 let remedy = "continue with --allow-gaps, or start over after `anabranch backup cancel-restore`";
                 return failed(format!("an earlier run has skipped records: {remedy}"));
             }
+
             let tier = TierReader::through(node);
             let prepared = self.prepare(node, &tier, &target, &id, options).await;
             let has_begun = target.pending().is_some() || prepared.is_ok();
-            let result = async { self.run((node, &target), &tier, prepared?, options, &mut skipped).await }.await;
+            let result = match prepared {
+                Ok(prepared) => self.run(node, &target, &tier, prepared, options, &mut skipped).await,
+                Err(error) => Err(error),
+            };
+
+            // The next run continues a pending restore, and needs its pin and its list of skipped segments.
             if has_begun && result.as_ref().is_err_and(|error| !matches!(error, BackupError::RestoreEnded(_))) {
                 (self.report)(&format!("the restore is unfinished: {RESTORE_REMEDY}"));
                 return result;
@@ -150,7 +190,7 @@ impl Job<'_> {
             if !skipped.segments.is_empty() {
                 let _stale = self.repository.delete(&skipped.name).await;
             }
-            // The next restore may have the same pin.
+            // If another command has ended this restore, it may have begun a new one with the same pin.
             if result.is_ok() || !has_begun {
                 let _expires = self.repository.delete(&pin).await;
             }
@@ -171,6 +211,8 @@ impl Job<'_> {
             Ok(id) => return Ok(id),
             Err(error) => error,
         };
+
+        // A read-only or full location accepts no pin, but must still be restorable.
         let id = self.choose(target, options).await?;
         self.warn(format!("nothing protects backup {id} from being pruned during the restore: {error}"));
         Ok(id)
@@ -195,42 +237,13 @@ impl Job<'_> {
         target: &Target,
         id: &str,
         options: &RestoreOptions,
-    ) -> Result<(Manifest, State, Restored), BackupError> {
-        let mut manifest = self.repository.manifest(id).await.map_err(use_another)?;
-        if target.cluster.account != manifest.account {
-            let (theirs, own) = (&manifest.account, &target.cluster.account);
-            let reason = format!("the backup belongs to account {theirs}, but the cluster serves account {own}");
-            return failed(format!("{reason}: set `account` on all nodes"));
-        }
-        let mut state = self.repository.state(&manifest).await.map_err(use_another)?;
-        if !options.streams.is_empty() {
-            choice::narrow(&mut manifest, &mut state, &options.streams)?;
-        } else if options.id.is_none() {
-            self.warn_of_empty_backup(&manifest).await?;
-        }
-        if let Some(name) = &options.new_name {
-            if options.id.is_none() && target.pending().is_none() {
-                self.check_removed_records(&manifest, &state).await?;
-            }
-            self.rename(&manifest, &mut state, name)?;
+    ) -> Result<Prepared, BackupError> {
+        let (manifest, state) = self.read_selection(target, id, options).await?;
+        let replaced = self.check_target(node, target, id, &manifest, &state, options).await?;
+        if !options.allow_gaps {
+            self.check_complete(id, &manifest).await?;
         }
 
-        let mut replaced = Vec::new();
-        match target.pending() {
-            Some(_) => {}
-            None if options.streams.is_empty() => replaced = self.check_empty(node, target, &manifest, &state).await?,
-            None => check_streams(node, &state, &options.names()).await.or_else(|error| {
-                let is_repeated = target.has_restored(id, &options.names());
-                if is_repeated { failed(format!("backup {id} is already restored: {error}")) } else { Err(error) }
-            })?,
-        }
-        if manifest.has_gaps() && !options.allow_gaps {
-            let remedy = "pass --allow-gaps to restore all other records, or choose another backup with --id";
-            return failed(format!("backup {id} has gaps, which `anabranch backup ls` lists: {remedy}"));
-        }
-        if !options.allow_gaps {
-            self.repository.check_objects(&manifest).await.map_err(with_remedy)?;
-        }
         let (master_keys, undecryptable_streams) = self.check_keys(node, &manifest, &state).await?;
         if let Some((stream, reason)) = undecryptable_streams.first_key_value().filter(|_| !options.allow_gaps) {
             return failed(format!(
@@ -240,101 +253,193 @@ impl Job<'_> {
         }
         self.check_formats(target, &manifest, &state).await?;
         self.check_references(tier, (&manifest, &state), options).await?;
+
         let generation = self.generation(target, &manifest, options).await?;
         if !replaced.is_empty() {
             (self.report)(&format!("replacing the streams that were never used: {}", replaced.join(", ")));
             remove_empty_streams(node, target, &state, &node.coordination(self.env).await?, false).await?;
         }
-        let (backup, (expired_streams, expired_records, gaps)) = (manifest.summary(), Default::default());
+
         let restored = Restored {
-            backup,
+            backup: manifest.summary(),
             generation,
             master_keys,
-            expired_streams,
-            expired_records,
+            expired_streams: Vec::new(),
+            expired_records: BTreeMap::new(),
             undecryptable_streams,
-            gaps,
+            gaps: Vec::new(),
             copied_from_tier: false,
             borrowed_until: None,
             too_old_streams: BTreeSet::new(),
         };
-        Ok((manifest, state, restored))
+        Ok(Prepared { manifest, state, restored })
     }
 
+    /// Reads the backup's manifest and state, and applies `--stream` and `--as` to them.
+    async fn read_selection(
+        &self,
+        target: &Target,
+        id: &str,
+        options: &RestoreOptions,
+    ) -> Result<(Manifest, State), BackupError> {
+        let mut manifest = self.repository.manifest(id).await.map_err(use_another)?;
+        if target.cluster.account != manifest.account {
+            let theirs = &manifest.account;
+            let own = &target.cluster.account;
+            let reason = format!("the backup belongs to account {theirs}, but the cluster serves account {own}");
+            return failed(format!("{reason}: set `account` on all nodes"));
+        }
+
+        let mut state = self.repository.state(&manifest).await.map_err(use_another)?;
+        if !options.streams.is_empty() {
+            choice::narrow(&mut manifest, &mut state, &options.streams)?;
+        } else if options.id.is_none() {
+            self.warn_of_empty_backup(&manifest).await?;
+        }
+
+        if let Some(name) = &options.new_name {
+            if options.id.is_none() && target.pending().is_none() {
+                self.check_removed_records(&manifest, &state).await?;
+            }
+            self.rename(&manifest, &mut state, name)?;
+        }
+        Ok((manifest, state))
+    }
+
+    /// Checks that the cluster has nothing in the backup's way. Returns the names of the unused streams that it
+    /// replaces.
+    async fn check_target(
+        &self,
+        node: &dyn Node,
+        target: &Target,
+        id: &str,
+        manifest: &Manifest,
+        state: &State,
+        options: &RestoreOptions,
+    ) -> Result<Vec<String>, BackupError> {
+        // The first run has checked, and the cluster now has that run's streams.
+        if target.pending().is_some() {
+            return Ok(Vec::new());
+        }
+        if options.streams.is_empty() {
+            return self.check_empty(node, target, manifest, state).await;
+        }
+
+        let names = options.names();
+        match check_streams(node, state, &names).await {
+            Ok(()) => Ok(Vec::new()),
+            Err(error) if target.has_restored(id, &names) => {
+                failed(format!("backup {id} is already restored: {error}"))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Fails if the backup is known to lack records, or has lost an object.
+    async fn check_complete(&self, id: &str, manifest: &Manifest) -> Result<(), BackupError> {
+        if manifest.has_gaps() {
+            let remedy = "pass --allow-gaps to restore all other records, or choose another backup with --id";
+            return failed(format!("backup {id} has gaps, which `anabranch backup ls` lists: {remedy}"));
+        }
+        self.repository.check_objects(manifest).await.map_err(with_remedy)
+    }
+
+    /// Takes steps 3 to 7.
     async fn run(
         &self,
-        (node, target): (&dyn Node, &Target),
+        node: &dyn Node,
+        target: &Target,
         tier: &TierReader<'_>,
-        (manifest, mut state, mut restored): (Manifest, State, Restored),
+        prepared: Prepared,
         options: &RestoreOptions,
         skipped: &mut Skipped,
     ) -> Result<Restored, BackupError> {
-        let (backup, generation, names) = (manifest.id.clone(), restored.generation, options.names());
-        (self.report)(&format!("restoring backup {backup}"));
-        match target.pending() {
-            // A repeated call would begin another restore, if this one was cancelled meanwhile.
-            Some(_) => {}
-            None if names.is_empty() => node.run(Call::BeginRestore { backup, generation }, &state.accounts).await?,
-            None => node.run(Call::BeginStreamRestore { backup, generation, names }, &[]).await?,
+        let Prepared { manifest, mut state, mut restored } = prepared;
+        (self.report)(&format!("restoring backup {}", manifest.id));
+        // A pending restore is not begun again. If it was cancelled meanwhile, that call would start a new one.
+        if target.pending().is_none() {
+            restored.generation = begin(node, target, &manifest, &state, restored.generation, options).await?;
         }
-        if target.restores_streams && target.pending().is_none() {
-            // An identical command may have begun this restore first, with its own generation.
-            let begun = Target::of(node).await?.latest;
-            let begun = begun.filter(|begun| begun.backup == manifest.id && begun.streams == options.names());
-            restored.generation = begun.map_or(generation, |begun| begun.generation);
-        }
+
+        // All further calls name this restore, so that they fail once another command has cancelled it.
         let during = During { node, generation: restored.generation };
-        let node: &dyn Node = if target.restores_streams { &during } else { node };
+        let node: &dyn Node = if target.can_restore_streams { &during } else { node };
         restored.too_old_streams = self.announce_expiry(&manifest, &state, options)?;
-        let uids = self.add_streams((node, target), &state, options.retention_min).await?;
+        let uids = self.add_streams(node, target, &state, options.retention_min).await?;
+
+        // A shard accepts records only in order, and those in the tier are its oldest.
         let cluster = target.cluster.id;
         ReferenceImport { job: self, node, tier, cluster, manifest: &manifest, state: &state, uids: &uids, options }
             .run(&mut restored, skipped)
             .await?;
+
         state.coordination.move_groups(&uids, restored.generation).map_err(unreadable)?;
         restored.backup.consumer_groups = state.coordination.groups;
         self.import_coordination(node, &state.coordination.rows).await?;
 
         let shared = Imports::new(self, options.allow_gaps.then_some(skipped));
+        for stream in self.import_streams(node, &manifest, &state, &uids, &shared, options.retention_min).await? {
+            let ImportedStream { name, imported, has_expired } = stream;
+            restored.expired_streams.extend(has_expired.then(|| name.clone()));
+            restored.expired_records.extend((imported.expiring > 0).then_some((name, imported.expiring)));
+            restored.gaps.extend(imported.gaps);
+        }
+
+        node.run(Call::FinishRestore { backup: manifest.id.clone() }, &[]).await?;
+        Ok(restored)
+    }
+
+    /// Imports the records and queues of several streams at once. Returns the results in the backup's order.
+    async fn import_streams(
+        &self,
+        node: &dyn Node,
+        manifest: &Manifest,
+        state: &State,
+        uids: &BTreeMap<StreamUid, StreamUid>,
+        shared: &Imports<'_>,
+        retention_min: Duration,
+    ) -> Result<Vec<ImportedStream>, BackupError> {
         let total: u64 = manifest.segments().map(|segment| segment.object.bytes).sum();
         let done = Cell::new(0);
         let progress = |bytes: u64| {
             done.set(done.get() + bytes);
             self.progress(|| format!("records: {} of {}", mebibytes(done.get()), mebibytes(total)));
         };
+
         let import = async |(source, image): (&StreamUid, &Vec<u8>)| {
             let records = manifest.streams.get(source).ok_or_else(|| unreadable("the manifest lacks a stream"))?;
             let stream = stream_of(*source, image)?;
             let uid = uids[source];
-            let horizon = self.env.clock.wall().minus(stream.stream.retention.max(options.retention_min));
-            let import = Import { job: self, node, stream: &stream, uid, records, horizon, shared: &shared };
+            let horizon = self.env.clock.wall().minus(stream.stream.retention.max(retention_min));
+
+            let import = Import { job: self, node, stream: &stream, uid, records, horizon, shared };
             let imported = import.run(&progress).await?;
             crate::queues::import(node, &stream, uid, &state.queues).await?;
+            // Sealing comes last, because only an open shard accepts imported records.
             node.run(Call::SealShards(uid), &[]).await?;
+
             let last = records.shards.values().map(|position| position.arrival).max();
             let has_expired = last.is_some_and(|last| last < horizon);
-            Ok::<_, BackupError>((*source, (stream.stream.name.to_string(), imported, has_expired)))
+            let name = stream.stream.name.to_string();
+            Ok::<_, BackupError>((*source, ImportedStream { name, imported, has_expired }))
         };
         let imports = futures::stream::iter(&state.streams).map(&import).buffer_unordered(STREAMS_AT_ONCE);
-        for (name, imported, has_expired) in imports.try_collect::<BTreeMap<_, _>>().await?.into_values() {
-            restored.expired_streams.extend(has_expired.then(|| name.clone()));
-            restored.expired_records.extend((imported.expiring > 0).then_some((name, imported.expiring)));
-            restored.gaps.extend(imported.gaps);
-        }
-        node.run(Call::FinishRestore { backup: manifest.id.clone() }, &[]).await?;
-        Ok(restored)
+        Ok(imports.try_collect::<BTreeMap<_, _>>().await?.into_values().collect())
     }
 
     /// Creates the streams and their shards. Returns the uid in the cluster for each uid in the backup.
     async fn add_streams(
         &self,
-        (node, target): (&dyn Node, &Target),
+        node: &dyn Node,
+        target: &Target,
         state: &State,
         retention_min: Duration,
     ) -> Result<BTreeMap<StreamUid, StreamUid>, BackupError> {
-        // A stream keeps its uid only if the catalog gets the streams in order. Their shards can be created in any.
+        // A stream keeps its uid only if the catalog gets the streams in order. So the uids are reserved one by one,
+        // and the slow creation of the shards then runs concurrently. An older node cannot reserve, and gets one stream
+        // at a time.
         let mut at_once = STREAMS_AT_ONCE;
-        for (nth, image) in state.streams.values().enumerate().filter(|_| target.restores_streams) {
+        for (nth, image) in state.streams.values().enumerate().filter(|_| target.can_restore_streams) {
             self.progress(|| format!("adding stream {} of {}", nth + 1, state.streams.len()));
             match node.run(Call::ReserveStream { retention_min }, image).await {
                 Err(BackupError::UnknownCall(_)) => {
@@ -347,7 +452,7 @@ impl Job<'_> {
 
         let added = state.streams.iter().enumerate().map(|(nth, (source, image))| async move {
             self.progress(|| format!("creating the shards of stream {} of {}", nth + 1, state.streams.len()));
-            let uid = if target.restores_streams {
+            let uid = if target.can_restore_streams {
                 node.query(Call::AdoptStream { retention_min }, image).await?.0
             } else {
                 node.run(Call::RestoreStream { stream: *source, retention_min }, image).await.map(|()| *source)?
@@ -367,7 +472,8 @@ impl Job<'_> {
     ) -> Result<Vec<String>, BackupError> {
         let id = &manifest.id;
         let coordination = node.coordination(self.env).await?;
-        let (streams, tables) = (target.cluster.streams.len(), coordination.tables);
+        let streams = target.cluster.streams.len();
+        let tables = coordination.tables;
         if streams == 0 && tables == 0 {
             return Ok(Vec::new());
         }
@@ -388,7 +494,8 @@ impl Job<'_> {
         manifest: &Manifest,
         state: &State,
     ) -> Result<(BTreeSet<String>, BTreeMap<String, String>), BackupError> {
-        let (mut master_keys, mut undecryptable) = (BTreeSet::new(), BTreeMap::new());
+        let mut master_keys = BTreeSet::new();
+        let mut undecryptable = BTreeMap::new();
         for (uid, image) in &state.streams {
             let stream = stream_of(*uid, image)?;
             let positions = manifest.streams.get(uid).into_iter().flat_map(|records| records.shards.values());
@@ -414,17 +521,45 @@ impl Job<'_> {
     }
 
     async fn import_coordination(&self, node: &dyn Node, rows: &[(Vec<u8>, Vec<u8>)]) -> Result<(), BackupError> {
-        let (mut start, mut bytes) = (0, 0);
+        let mut start = 0;
+        let mut bytes = 0;
         for (place, (key, value)) in rows.iter().enumerate() {
             bytes += key.len() + value.len();
             if bytes >= ROWS_BYTES || place + 1 == rows.len() {
                 self.progress(|| format!("tables and checkpoints: {start} of {} rows", rows.len()));
                 node.run(Call::ImportCoordination, &encode(&&rows[start..=place])).await?;
-                (start, bytes) = (place + 1, 0);
+                start = place + 1;
+                bytes = 0;
             }
         }
         Ok(())
     }
+}
+
+/// Records the restore in the catalog. Returns its generation, which differs from `generation` if an identical command
+/// has begun this restore first.
+async fn begin(
+    node: &dyn Node,
+    target: &Target,
+    manifest: &Manifest,
+    state: &State,
+    generation: u8,
+    options: &RestoreOptions,
+) -> Result<u8, BackupError> {
+    let backup = manifest.id.clone();
+    let names = options.names();
+    if names.is_empty() {
+        node.run(Call::BeginRestore { backup, generation }, &state.accounts).await?;
+    } else {
+        node.run(Call::BeginStreamRestore { backup, generation, names }, &[]).await?;
+    }
+    if !target.can_restore_streams {
+        return Ok(generation);
+    }
+
+    let begun = Target::of(node).await?.latest;
+    let begun = begun.filter(|begun| begun.backup == manifest.id && begun.streams == options.names());
+    Ok(begun.map_or(generation, |begun| begun.generation))
 }
 
 /// As [`Call::RemoveEmptyStreams`], for the streams that the cluster had when the command began.
@@ -459,7 +594,8 @@ async fn remove_empty_streams(
 
 /// Checks that the names are free, and that the streams fit the account's quotas.
 async fn check_streams(node: &dyn Node, state: &State, names: &BTreeSet<String>) -> Result<(), BackupError> {
-    let (mut shards, mut on_demand) = (0_u32, 0);
+    let mut shards = 0_u32;
+    let mut on_demand = 0;
     for (uid, image) in &state.streams {
         let stream = stream_of(*uid, image)?;
         shards = shards.saturating_add(stream.open_count());

@@ -22,9 +22,10 @@ use crate::create::Start;
 use crate::error::{BackupError, failed, survivable, unreadable};
 use crate::job::Job;
 use crate::lock::Lock;
-use crate::manifest::{Manifest, State};
+use crate::manifest::{Manifest, State, Streams};
 use crate::upload::Upload;
 use anabranch_catalog::Image;
+use anabranch_coordination::Snapshot;
 use anabranch_types::{AccountId, ClusterId, MapVersion, ShardId, StreamUid, Timestamp};
 use futures::future::LocalBoxFuture;
 use records::Reader;
@@ -72,16 +73,9 @@ impl Job<'_> {
     ) -> LocalBoxFuture<'a, Result<Salvaged, BackupError>> {
         Box::pin(self.locked(async move |lock| {
             let mut start = self.begin(lock).await?;
-            let restored_from = survivors.catalog.restore().map(|restore| restore.backup.clone());
-            let (id, generation) = (survivors.cluster.0, survivors.generation());
-            start.cluster = ClusterInfo { id, generation, restored_from, ..ClusterInfo::default() };
-            if !take_over {
-                self.reject_successor(&start).await?;
-            }
-            let (newest, mut records) = self.admitted(&start, take_over).await?;
-            let own = survivors.catalog.streams().last().map_or(AccountId::DEFAULT, |newest| newest.stream.account);
-            start.cluster.account = newest.as_ref().map_or(own.to_string(), |newest| newest.account.clone());
-            start.cluster.generation = generation.max(newest.as_ref().map_or(0, |newest| newest.generation));
+            let (newest, mut records) = self.admit_survivors(survivors, &mut start, take_over).await?;
+
+            // The base is the newest backup, to which the survivors add.
             let backed_up: BTreeSet<StreamUid> = newest.iter().flat_map(|of| of.streams.keys().copied()).collect();
             let mut problems = survivors.problems.clone();
             let mut base = self.salvage_base(newest, &mut problems).await?;
@@ -92,16 +86,20 @@ impl Job<'_> {
                 problems.iter().for_each(|problem| self.warn(problem));
                 return failed("no survivor has a readable catalog: salvage another node first, and then this one");
             }
+
             let reader = Reader::new(survivors, streams::merge(&survivors.catalog, base.as_ref(), start.created)?);
             let revived = base.iter().flat_map(|base| streams::revived(&survivors.catalog, base, &reader.streams));
             revived.for_each(|warning| self.warn(warning));
             problems.extend(self.unfinished_restore(&reader, &start).await?);
+
             let mut inherited = self.inherit(&reader, &start, &backed_up).await?;
             records.append(&mut inherited.records);
             records.retain(|uid, _| reader.streams.contains_key(uid));
-            // A survivor may lag, so the union with it is no state that the stream has had.
+            // A survivor may lag. Its union with the backup is then a state that the stream never had, so no history
+            // applies.
             records.values_mut().for_each(|records| records.history = None);
             start.corrupt = self.locate_corruption(&records).await?;
+
             let mut upload = Upload::new(self, &reader, &start, records);
             upload.refers_to_tier = survivors.refers_to_tier;
             upload.is_salvage = true;
@@ -109,12 +107,35 @@ impl Job<'_> {
         }))
     }
 
+    /// Describes the survivors' cluster in `start`, as a running node would, and admits it. Returns its newest backup,
+    /// and its records that the repository already has.
+    async fn admit_survivors(
+        &self,
+        survivors: &Survivors,
+        start: &mut Start,
+        take_over: bool,
+    ) -> Result<(Option<Manifest>, Streams), BackupError> {
+        let restored_from = survivors.catalog.restore().map(|restore| restore.backup.clone());
+        let generation = survivors.generation();
+        start.cluster = ClusterInfo { id: survivors.cluster.0, generation, restored_from, ..ClusterInfo::default() };
+        if !take_over {
+            self.reject_successor(start).await?;
+        }
+        let (newest, records) = self.admitted(start, take_over).await?;
+
+        let own = survivors.catalog.streams().last().map_or(AccountId::DEFAULT, |newest| newest.stream.account);
+        start.cluster.account = newest.as_ref().map_or(own.to_string(), |newest| newest.account.clone());
+        start.cluster.generation = generation.max(newest.as_ref().map_or(0, |newest| newest.generation));
+        Ok((newest, records))
+    }
+
     /// A plain restore takes the newest backup, and a salvage is older than the backups of a restored cluster.
     async fn reject_successor(&self, start: &Start) -> Result<(), BackupError> {
         let Some(id) = start.ids.last() else { return Ok(()) };
         match survivable(self.repository.manifest(id).await)? {
             Ok(newest) if newest.cluster != start.cluster.id && newest.generation > start.cluster.generation => {
-                let (location, other) = (&self.repository.location, ClusterId(newest.cluster));
+                let location = &self.repository.location;
+                let other = ClusterId(newest.cluster);
                 let remedy = "use another location, or pass --take-over";
                 Err(BackupError::NotOwner(format!("{location} now belongs to the restored cluster {other}: {remedy}")))
             }
@@ -132,7 +153,8 @@ impl Job<'_> {
         let body = match survivable(self.repository.read(&manifest.state).await)? {
             Ok(body) => body,
             Err(fault) => {
-                let (id, object) = (&manifest.id, self.repository.path_of(&manifest.state.name));
+                let id = &manifest.id;
+                let object = self.repository.path_of(&manifest.state.name);
                 problems.push(format!(
                     "{object} {fault}: streams, shards and tables that only backup {id} has are left out"
                 ));
@@ -152,7 +174,8 @@ impl Upload<'_> {
         (base, inherited): (Option<Base>, Inherited),
         mut problems: Vec<String>,
     ) -> Result<Salvaged, BackupError> {
-        let (survivors, streams) = (reader.survivors, &reader.streams);
+        let survivors = reader.survivors;
+        let streams = &reader.streams;
         let mut origin = base.as_ref().map(|base| base.origin.clone()).unwrap_or_default();
         self.queues = inherited.queues;
         self.queues.extend(base.iter().flat_map(|base| base.state.queues.clone()));
@@ -160,12 +183,17 @@ impl Upload<'_> {
         problems.extend(report::shard_problems(&shards));
         problems.extend(streams::unknown_shards(survivors, streams));
 
-        let (mut accounts, mut coordination, mut tables_from) = Default::default();
+        let mut accounts = None;
+        let mut coordination = Snapshot::default();
+        let mut tables_from = None;
         if let Some(Base { manifest, state, .. }) = base {
-            (accounts, coordination) = (Some(state.accounts), state.coordination);
+            accounts = Some(state.accounts);
+            coordination = state.coordination;
             tables_from = Some(format!("backup {}", manifest.id)).filter(|_| origin.coordination > Timestamp::EPOCH);
         } else if let Some((id, time, tables)) = inherited.tables {
-            (tables_from, origin.coordination, coordination) = (Some(format!("backup {id}")), time, tables);
+            tables_from = Some(format!("backup {id}"));
+            origin.coordination = time;
+            coordination = tables;
         }
         let version = survivors.catalog.version();
         let is_behind = origin.catalog > Some(version) || streams.values().any(|map| map.stream.version > version);
@@ -173,7 +201,8 @@ impl Upload<'_> {
         origin.catalog = origin.catalog.max(Some(version));
         match survivors.coordination().filter(|replica| replica.changed >= origin.coordination) {
             Some(replica) => {
-                (coordination, origin.coordination) = (replica.contents.coordination(), replica.changed);
+                coordination = replica.contents.coordination();
+                origin.coordination = replica.changed;
                 tables_from = Some(replica.dir.clone());
             }
             None if tables_from.is_none() && survivors.lack_coordination() => {

@@ -100,6 +100,7 @@ impl BackupService {
             let reason = format!("the cluster is at feature level {level}, and backups need {BACKUP_LEVEL}");
             return Err(rejected(format!("{reason}: {UPGRADE_ADVICE}")));
         }
+
         let (call, payload) = unpack::<Call>(message)?;
         match call {
             Call::Describe => self.describe().await,

@@ -89,22 +89,27 @@ struct Cursor {
 impl<'a> Upload<'a> {
     /// `streams` are the records that the location has.
     pub fn new(job: &'a Job<'a>, node: &'a dyn Node, start: &'a Start, streams: Streams) -> Self {
-        let (is_old, has_diverged, objects, records, bytes, saved_at) = Default::default();
-        let readers = Semaphore::new(READERS_MAX);
-        let stored = RefCell::new(streams.clone());
-        let shared = Rc::new(Shared { is_old, has_diverged, readers, stored, objects, records, bytes, saved_at });
-        let (refers_to_tier, queues, unread_queues, merges, bounds) = Default::default();
+        let shared = Rc::new(Shared {
+            is_old: Cell::new(false),
+            has_diverged: Cell::new(false),
+            readers: Semaphore::new(READERS_MAX),
+            stored: RefCell::new(streams.clone()),
+            objects: RefCell::default(),
+            records: Cell::new(0),
+            bytes: Cell::new(0),
+            saved_at: Cell::new(0),
+        });
         Upload {
             job,
             node,
             start,
             streams,
-            refers_to_tier,
+            refers_to_tier: false,
             is_salvage: false,
-            queues,
-            unread_queues,
-            merges,
-            bounds,
+            queues: QueueProgress::default(),
+            unread_queues: Vec::new(),
+            merges: None,
+            bounds: BTreeMap::new(),
             is_merging: false,
             shared,
         }
@@ -378,6 +383,7 @@ fn advance<'a>(
             chunks = ((first.last(), first.arrival()) == (known.last, known.arrival)).then_some(rest)?;
         }
     }
+
     if let Some(chunk) = chunks.last() {
         records.shards.insert(cursor.shard, Position { last: chunk.last(), arrival: chunk.arrival(), visible_from });
     }

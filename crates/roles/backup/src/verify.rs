@@ -4,7 +4,7 @@ use crate::budget::{Budget, SHARES};
 use crate::error::{BackupError, Fault, failed, survivable, unreadable};
 use crate::gap::{Hole, Spans, holes, holes_around, spans};
 use crate::job::{Job, mebibytes};
-use crate::manifest::{Manifest, MissingRange, ObjectRef, State, Streams, stream_of};
+use crate::manifest::{Manifest, MissingRange, ObjectRef, Records, State, Streams, stream_of};
 use crate::repository::{CORRUPT, MANIFESTS};
 use crate::segment::pages;
 use anabranch_cluster::pack;
@@ -74,8 +74,15 @@ impl Job<'_> {
             let mut ids = self.repository.ids().await?;
             self.repository.find(&ids, id)?;
             ids.retain(|known| id.is_none_or(|id| id == known));
-            let (verified, segments, names, corrupt, holes) = Default::default();
-            let mut all = Verification { job: self, verified, segments, names, corrupt, holes };
+
+            let mut all = Verification {
+                job: self,
+                verified: Verified::default(),
+                segments: BTreeMap::new(),
+                names: BTreeMap::new(),
+                corrupt: BTreeMap::new(),
+                holes: CorruptObjects::default(),
+            };
             // Newest first: the holes must fit the backup that the next one builds on.
             for id in ids.iter().rev() {
                 all.backup(id).await?;
@@ -173,7 +180,8 @@ impl Job<'_> {
 
 impl Verification<'_> {
     async fn backup(&mut self, id: &str) -> Result<(), BackupError> {
-        let (repository, name) = (self.job.repository, format!("{MANIFESTS}/{id}"));
+        let repository = self.job.repository;
+        let name = format!("{MANIFESTS}/{id}");
         let manifest = match survivable(repository.manifest(id).await)? {
             Ok(manifest) => manifest,
             Err(Fault::Missing) => return Ok(()),
@@ -182,13 +190,16 @@ impl Verification<'_> {
                 return Ok(());
             }
         };
+
         self.verified.missing.extend(manifest.has_gaps().then(|| (id.to_owned(), manifest.summary().missing)));
         if !manifest.problems.is_empty() {
             self.verified.problems.insert(id.to_owned(), manifest.problems.clone());
         }
         self.verified.referring.extend(manifest.references().next().map(|_| id.to_owned()));
+
         let state = self.state(&manifest).await?;
         self.read_segments(&manifest).await?;
+
         // A backup that was pruned meanwhile loses its objects, which is no fault.
         let exists = repository.exists(&name).await?;
         let counts = |fault: &&Fault| exists || **fault != Fault::Missing;
@@ -199,21 +210,37 @@ impl Verification<'_> {
             is_intact = false;
         }
         for (uid, records) in &manifest.streams {
-            let results: Vec<_> = records.segments.iter().map(|segment| &self.segments[&segment.object.name]).collect();
-            let spans: Vec<_> = results.iter().map(|result| result.as_ref().ok()).collect();
-            let faults = results.iter().enumerate();
-            let faults = faults.filter_map(|(place, result)| Some((place, result.as_ref().err().filter(counts)?)));
-            let faults: Vec<_> = faults.map(|(at, fault)| (at, fault.clone(), holes(records, &spans, at))).collect();
-            for (place, fault, holes) in faults {
-                let segment = &records.segments[place];
-                let stream = self.names.get(uid).cloned().unwrap_or_else(|| uid.to_string());
-                self.holes.entry(segment.object.name.clone()).or_insert(holes);
-                let corrupt = self.found(&segment.object.name, &fault, id);
-                (corrupt.stream, corrupt.records, is_intact) = (Some(stream), segment.records, false);
-            }
+            is_intact &= self.note_faulty_segments(id, *uid, records, counts);
         }
         self.verified.intact.extend(is_intact.then(|| id.to_owned()));
         Ok(())
+    }
+
+    /// Reports each of a stream's segments whose fault `counts`, with the holes that it leaves. Returns whether the
+    /// stream is intact.
+    fn note_faulty_segments(
+        &mut self,
+        id: &str,
+        uid: StreamUid,
+        records: &Records,
+        counts: impl Fn(&&Fault) -> bool,
+    ) -> bool {
+        let results: Vec<_> = records.segments.iter().map(|segment| &self.segments[&segment.object.name]).collect();
+        let spans: Vec<_> = results.iter().map(|result| result.as_ref().ok()).collect();
+        let faults = results.iter().enumerate();
+        let faults = faults.filter_map(|(place, result)| Some((place, result.as_ref().err().filter(&counts)?)));
+        let faults: Vec<_> = faults.map(|(at, fault)| (at, fault.clone(), holes(records, &spans, at))).collect();
+
+        let is_intact = faults.is_empty();
+        for (place, fault, holes) in faults {
+            let segment = &records.segments[place];
+            let stream = self.names.get(&uid).cloned().unwrap_or_else(|| uid.to_string());
+            self.holes.entry(segment.object.name.clone()).or_insert(holes);
+            let corrupt = self.found(&segment.object.name, &fault, id);
+            corrupt.stream = Some(stream);
+            corrupt.records = segment.records;
+        }
+        is_intact
     }
 
     /// Reads a backup's state, and learns the names of its streams.
@@ -231,7 +258,8 @@ impl Verification<'_> {
     }
 
     async fn read_segments(&mut self, manifest: &Manifest) -> Result<(), BackupError> {
-        let (job, objects) = (self.job, manifest.segments().map(|segment| &segment.object));
+        let job = self.job;
+        let objects = manifest.segments().map(|segment| &segment.object);
         let unread: Vec<&ObjectRef> = objects.filter(|object| !self.segments.contains_key(&object.name)).collect();
         let mut left: u64 = unread.iter().map(|object| object.bytes).sum();
         let reads = futures::stream::iter(unread).map(|object| async move { (object, job.read_segment(object).await) });
@@ -251,7 +279,8 @@ impl Verification<'_> {
     }
 
     fn found(&mut self, name: &str, fault: &Fault, backup: &str) -> &mut CorruptObject {
-        let (object, fault) = (name.to_owned(), fault.to_string());
+        let object = name.to_owned();
+        let fault = fault.to_string();
         let new = CorruptObject { object, fault, stream: None, records: 0, backups: Vec::new() };
         let corrupt = self.corrupt.entry(name.to_owned()).or_insert(new);
         corrupt.backups.insert(0, backup.to_owned());

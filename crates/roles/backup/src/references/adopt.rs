@@ -38,6 +38,7 @@ pub fn adopt_tier<'a>(
             };
             let first = |wanted| states.iter().find(|(_, state)| *state == wanted).map(|(id, _)| ClusterId(*id));
             let (lines, _) = unpack::<Vec<String>>(&payload).unwrap_or_default();
+
             if let Some(cluster) = first(Adoption::InUse) {
                 if let Some(reason) = lines.first() {
                     return failed(reason.clone());
@@ -47,6 +48,7 @@ pub fn adopt_tier<'a>(
                      stop that cluster if this one replaces it, and run the command again"
                 ));
             }
+
             let Some(cluster) = first(Adoption::Pending) else {
                 let adopted_clusters = states.iter().map(|(id, _)| ClusterId(*id).to_string()).collect();
                 return Ok(Adopted { adopted_clusters, abandoned_folders: lines });

@@ -50,6 +50,7 @@ impl Surviving {
         if self.missing.is_empty() || options.allow_gaps {
             return Ok(());
         }
+
         let cause = if self.shards.is_empty() {
             "this cluster has none, or has not reached it: configure the same location on every storage node"
         } else {
@@ -63,6 +64,7 @@ impl Surviving {
         let lines = self.missing.iter().map(|MissingRange { stream, shard_id, from, until }| {
             format!("\n  {shard_id} of {stream} between {from} and {until}")
         });
+
         let references = manifest.streams.values().flat_map(|records| records.tier.values());
         let deadline = references.map(|reference| reference.kept_until).min().filter(|time| *time <= now);
         let deadline = deadline.map(|time| {
@@ -71,6 +73,7 @@ impl Surviving {
                 time.to_rfc3339()
             )
         });
+
         failed(format!(
             "backup {} refers to the tier of cluster {}, but {cause}, choose another backup with --id, or \
              pass --allow-gaps to restore all other records{final_loss}{}{}",
@@ -301,7 +304,7 @@ impl Job<'_> {
     ) -> LocalBoxFuture<'a, Result<(), BackupError>> {
         Box::pin(async move {
             let store = location.map(|(text, s3)| open_tier(text, s3, false)).transpose().map_err(unusable)?;
-            // Every referenced row names its own clusters.
+            // The cluster id is not used, because each reference names the clusters that own its objects.
             let tier =
                 store.map(|store| TierReader::new(Access::Store(TierObjects::new(Arc::new(store), ClusterId(0)))));
             if tier.is_some() && !verified.referring.is_empty() {
@@ -309,6 +312,7 @@ impl Job<'_> {
                     "the objects in the tier are checked by their headers: `anabranch tier verify` reads them whole",
                 );
             }
+
             for id in &verified.referring {
                 let Some(tier) = &tier else {
                     self.warn("backups refer to the tier, which was not checked: pass --tier LOCATION");
@@ -319,6 +323,7 @@ impl Job<'_> {
                     self.repository.state(&manifest).await.map(|state| (manifest, state))
                 };
                 let Ok((manifest, state)) = survivable(read.await)? else { continue };
+
                 let Surviving { missing, .. } = self.surviving(tier, (&manifest, &state), Duration::ZERO).await?;
                 if !missing.is_empty() {
                     verified.missing.entry(id.clone()).or_default().extend(missing);

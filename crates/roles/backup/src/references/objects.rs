@@ -229,11 +229,15 @@ impl<'a> TierReader<'a> {
                 let key = name_of(shard, row, number).key();
                 return failed(format!("{key} was replaced while it was read: run the command again"));
             }
+
             object.is_whole &= part.is_intact;
             object.spans.extend(part.is_intact.then_some(part.span));
             object.parts.push(StoredChunk::read_list(&list).map_err(unreadable)?);
             plain_bytes += part.plain_bytes;
             from = part.span.last.next();
+
+            // Only the last part has this. If the object has shrunk since its upload, a trim has erased its first
+            // records.
             if let Some(uploaded_bytes) = part.uploaded_bytes {
                 if object.is_whole && plain_bytes < uploaded_bytes {
                     object.note_erasure(kept_from);

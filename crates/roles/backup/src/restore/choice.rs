@@ -2,6 +2,7 @@
 
 use super::target::Target;
 use super::{RestoreOptions, use_another};
+use crate::call::LatestRestore;
 use crate::error::{BackupError, failed, survivable};
 use crate::job::Job;
 use crate::manifest::{Manifest, State, stream_of};
@@ -15,28 +16,19 @@ const UNKNOWN_RECOVERIES: u8 = 3;
 /// that has the last generation cannot be restored.
 const IN_USE_GENERATION_MAX: u8 = 100;
 
+/// For each name, the streams that have had it, by their creation time, which a restore keeps. Each has the id of its
+/// newest backup, and its number of records there.
+type Found<'i> = BTreeMap<String, BTreeMap<Timestamp, (&'i String, u64)>>;
+
 impl Job<'_> {
     /// Returns the id of the backup.
     pub(super) async fn choose(&self, target: &Target, options: &RestoreOptions) -> Result<String, BackupError> {
         let pending = target.pending();
         let wanted = options.id.as_ref().or(pending.map(|pending| &pending.backup));
         if let Some(pending) = pending {
-            let backup = &pending.backup;
-            if pending.is_cancelled {
-                let remedy = "run `anabranch backup cancel-restore` again";
-                return failed(format!("the restore of backup {backup} is partly cancelled: {remedy}"));
-            }
-            let original = self.original_of(target, backup).await;
-            let has_other_original = original.as_ref().is_some_and(|name| !options.streams.contains(name));
-            if wanted != Some(backup) || pending.streams != options.names() || has_other_original {
-                let flag = original.map_or("--stream".to_owned(), |name| format!("--stream {name} --as"));
-                let flags: String = pending.streams.iter().map(|name| format!(" {flag} {name}")).collect();
-                return failed(format!(
-                    "backup {backup} is partly restored (--id {backup}{flags}), and a cluster runs one restore at a \
-                     time: wait for it, or {RESTORE_REMEDY}"
-                ));
-            }
+            self.check_continues(target, pending, options).await?;
         }
+
         let ids = self.repository.ids().await?;
         let id = self.repository.find(&ids, wanted.map(String::as_str))?;
         if wanted.is_some() || options.streams.is_empty() {
@@ -45,20 +37,72 @@ impl Job<'_> {
         self.newest_with(&ids, &options.streams).await
     }
 
-    /// The newest backup with one of the streams. An older one that has them all would lack records of that one.
+    /// Fails unless `options` describe the `pending` restore.
+    async fn check_continues(
+        &self,
+        target: &Target,
+        pending: &LatestRestore,
+        options: &RestoreOptions,
+    ) -> Result<(), BackupError> {
+        let backup = &pending.backup;
+        if pending.is_cancelled {
+            let remedy = "run `anabranch backup cancel-restore` again";
+            return failed(format!("the restore of backup {backup} is partly cancelled: {remedy}"));
+        }
+
+        let original = self.original_of(target, backup).await;
+        let has_other_original = original.as_ref().is_some_and(|name| !options.streams.contains(name));
+        let has_other_backup = options.id.as_ref().is_some_and(|id| id != backup);
+        if has_other_backup || pending.streams != options.names() || has_other_original {
+            let flag = original.map_or("--stream".to_owned(), |name| format!("--stream {name} --as"));
+            let flags: String = pending.streams.iter().map(|name| format!(" {flag} {name}")).collect();
+            return failed(format!(
+                "backup {backup} is partly restored (--id {backup}{flags}), and a cluster runs one restore at a time: \
+                 wait for it, or {RESTORE_REMEDY}"
+            ));
+        }
+        Ok(())
+    }
+
+    /// The newest backup that has any of the streams. An older one may have them all, but would lack that stream's
+    /// newest records.
+    ///
     /// Fails if a name has belonged to several streams, because a client may have created the wanted one again.
     async fn newest_with(&self, ids: &[String], names: &BTreeSet<String>) -> Result<String, BackupError> {
-        // The newest backup and the record count of each stream, by its creation time, which a restore keeps.
-        let mut found: BTreeMap<String, BTreeMap<Timestamp, (&String, u64)>> = BTreeMap::new();
+        let found = self.search(ids, names).await?;
+        let location = &self.repository.location;
+        if let Some((name, streams)) = found.iter().find(|(_, streams)| streams.len() > 1) {
+            let lines = streams.iter().map(|(created, (id, records))| {
+                format!("\n  --id {id} has {records} records of the one created at {}", created.to_rfc3339())
+            });
+            let count = streams.len();
+            let lines = lines.collect::<String>();
+            return failed(format!("the backups at {location} have {count} streams named {name}: choose one{lines}"));
+        }
+
+        let Some(id) = found.values().flat_map(BTreeMap::values).map(|(id, _)| *id).max() else {
+            let names = Vec::from_iter(names.iter().cloned()).join(" or ");
+            return failed(format!(
+                "no backup at {location} has a stream named {names}: check the name and the location"
+            ));
+        };
+        Ok(id.clone())
+    }
+
+    /// Looks for the streams `names` in all backups, newest first.
+    async fn search<'i>(&self, ids: &'i [String], names: &BTreeSet<String>) -> Result<Found<'i>, BackupError> {
+        let mut found = Found::new();
         let mut searched = None;
         for id in ids.iter().rev() {
             self.progress(|| format!("looking for the streams in backup {id}"));
             let search = async {
                 let manifest = self.repository.manifest(id).await?;
+                // A backup with the same streams as the last one that was searched has nothing new.
                 let streams = Some((manifest.cluster, Vec::from_iter(manifest.streams.keys().copied())));
                 if streams == searched {
                     return Ok(Vec::new());
                 }
+
                 let state = self.repository.state(&manifest).await?;
                 searched = streams;
                 let counted = find_streams(&manifest, &state, names)?.into_iter().map(|(name, stream)| {
@@ -67,6 +111,7 @@ impl Job<'_> {
                 });
                 Ok(counted.collect())
             };
+
             match search.await {
                 Ok(streams) => {
                     for (name, created, records) in streams {
@@ -79,21 +124,7 @@ impl Job<'_> {
                 Err(error) => return Err(use_another(error)),
             }
         }
-        let location = &self.repository.location;
-        if let Some((name, streams)) = found.iter().find(|(_, streams)| streams.len() > 1) {
-            let lines = streams.iter().map(|(created, (id, records))| {
-                format!("\n  --id {id} has {records} records of the one created at {}", created.to_rfc3339())
-            });
-            let (count, lines) = (streams.len(), lines.collect::<String>());
-            return failed(format!("the backups at {location} have {count} streams named {name}: choose one{lines}"));
-        }
-        let Some(id) = found.values().flat_map(BTreeMap::values).map(|(id, _)| *id).max() else {
-            let names = Vec::from_iter(names.iter().cloned()).join(" or ");
-            return failed(format!(
-                "no backup at {location} has a stream named {names}: check the name and the location"
-            ));
-        };
-        Ok(id.clone())
+        Ok(found)
     }
 
     /// A generation above that of every cluster that may have issued numbers for these shards: the backup's, the
@@ -109,31 +140,34 @@ impl Job<'_> {
         }
         let cluster = &target.cluster;
         let used = cluster.generation.max(highest_generation(manifest));
-        let checked = |generation: u8| match generation {
-            ..=IN_USE_GENERATION_MAX => Ok(generation),
-            _ if cluster.streams.is_empty() || options.streams.is_empty() => Ok(generation),
-            _ => failed(format!(
-                "recovery generation {generation} is above {IN_USE_GENERATION_MAX}, the limit for a cluster that is in \
-                 use: restore into an empty cluster"
-            )),
-        };
         if let Some(chosen) = options.generation {
-            return if chosen > used { checked(chosen) } else { failed(format!("--generation must be above {used}")) };
+            if chosen <= used {
+                return failed(format!("--generation must be above {used}"));
+            }
+            return check_generation(chosen, target, options);
         }
+
         let mut of_source = highest_generation(manifest).max(self.newest_generation().await?);
         if options.streams.is_empty() && manifest.cluster != cluster.id {
             of_source = of_source.max(of_source.saturating_add(UNKNOWN_RECOVERIES).min(Counter::GENERATION_MAX - 2));
         }
-        let used = used.max(of_source);
+        self.claim_generation(used.max(of_source), target, options).await
+    }
+
+    /// Takes the first generation above `used` that the location has not recorded, and records it.
+    async fn claim_generation(&self, used: u8, target: &Target, options: &RestoreOptions) -> Result<u8, BackupError> {
         let next = async || match self.repository.highest_generation().await?.max(used) {
             used @ Counter::GENERATION_MAX.. => {
                 failed(format!("all {used} recovery generations are used: choose one with --generation"))
             }
-            used => checked(used + 1),
+            used => check_generation(used + 1, target, options),
         };
+
+        // This one is only for the error message. The choice is made again under the lock.
         let expected = next().await?;
         let recorded = self.locked(async |lock| {
-            let (generation, (heir, ids)) = (next().await?, self.heir(target, options).await?);
+            let generation = next().await?;
+            let (heir, ids) = self.heir(target, options).await?;
             lock.confirm().await?;
             self.repository.record_generation(generation, heir, &ids).await.map(|()| generation)
         });
@@ -141,8 +175,9 @@ impl Job<'_> {
         recorded.await.or_else(|error| failed(format!("{error}; {remedy}")))
     }
 
-    /// The cluster that may continue the location after this restore, and the backups that it may follow. A restore of
-    /// chosen streams gives no such right, and only passes on that of the cluster's previous restore.
+    /// The cluster that may back up to the location after this restore, and the backups that it may follow. A whole
+    /// restore gives its cluster that right. One of chosen streams only keeps the right that the cluster had from an
+    /// earlier restore.
     async fn heir(&self, target: &Target, options: &RestoreOptions) -> Result<(u128, Vec<String>), BackupError> {
         let cluster = &target.cluster;
         if options.streams.is_empty() {
@@ -161,7 +196,20 @@ impl Job<'_> {
     }
 }
 
-/// A restore of streams during a backup raises the generation of its records above that of its manifest.
+/// Applies [`IN_USE_GENERATION_MAX`].
+fn check_generation(generation: u8, target: &Target, options: &RestoreOptions) -> Result<u8, BackupError> {
+    let is_in_use = !target.cluster.streams.is_empty() && !options.streams.is_empty();
+    if is_in_use && generation > IN_USE_GENERATION_MAX {
+        return failed(format!(
+            "recovery generation {generation} is above {IN_USE_GENERATION_MAX}, the limit for a cluster that is in \
+             use: restore into an empty cluster"
+        ));
+    }
+    Ok(generation)
+}
+
+/// The highest generation in a backup. Its records can be above its manifest, if chosen streams were restored while the
+/// backup was running.
 fn highest_generation(manifest: &Manifest) -> u8 {
     let positions = manifest.streams.values().flat_map(|records| records.shards.values());
     let newest = positions.map(|position| position.last).max().unwrap_or(Counter::ZERO);

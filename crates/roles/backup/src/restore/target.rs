@@ -13,7 +13,10 @@ use std::collections::BTreeSet;
 
 pub(super) struct Target {
     pub cluster: ClusterInfo,
-    pub restores_streams: bool,
+    /// Whether its feature level allows a restore of chosen streams. That level also lets it assign new uids to
+    /// streams, cancel a restore, and serve [`During`].
+    pub can_restore_streams: bool,
+    /// Its pending restore, or else its last one.
     pub latest: Option<LatestRestore>,
     /// The request id of a stream that is being restored. That of a copy identifies its original.
     pub hidden_request: Option<RequestId>,
@@ -27,12 +30,11 @@ impl Target {
         let (RestoreInfo { restores_streams, latest }, more) = match node.query(Call::DescribeRestore, &[]).await {
             Ok(reply) => reply,
             Err(BackupError::UnknownCall(_)) => {
-                let (generation, is_pending) = (cluster.generation, cluster.is_restoring);
+                let generation = cluster.generation;
+                let is_pending = cluster.is_restoring;
                 let latest = |backup| LatestRestore { backup, generation, is_pending, ..LatestRestore::default() };
-                (
-                    RestoreInfo { restores_streams: false, latest: cluster.restored_from.clone().map(latest) },
-                    Bytes::new(),
-                )
+                let latest = cluster.restored_from.clone().map(latest);
+                (RestoreInfo { restores_streams: false, latest }, Bytes::new())
             }
             Err(error) => return Err(error),
         };
@@ -41,9 +43,10 @@ impl Target {
         let (level, more) = unpack::<u16>(&more).unwrap_or_default();
         let (request, _) = unpack::<Option<u128>>(&more).unwrap_or_default();
         let hidden_request = request.map(RequestId);
-        Ok(Target { cluster, restores_streams, latest, hidden_request, level })
+        Ok(Target { cluster, can_restore_streams: restores_streams, latest, hidden_request, level })
     }
 
+    /// The restore that has begun, and is neither finished nor wholly cancelled.
     pub fn pending(&self) -> Option<&LatestRestore> {
         self.latest.as_ref().filter(|latest| latest.is_pending)
     }
@@ -62,7 +65,7 @@ impl Target {
     }
 
     pub fn check_level(&self, what: &str) -> Result<(), BackupError> {
-        if self.restores_streams {
+        if self.can_restore_streams {
             return Ok(());
         }
         failed(format!("{what} needs feature level {STREAM_RESTORE_LEVEL}: {UPGRADE_ADVICE}"))

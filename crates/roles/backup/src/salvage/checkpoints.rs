@@ -2,7 +2,7 @@
 //! that is open again, and a later reshard reuses the ids of lost shards.
 
 use super::streams::StreamMaps;
-use crate::manifest::Streams;
+use crate::manifest::{self, Streams};
 use anabranch_catalog::StreamMap;
 use anabranch_coordination::{Snapshot, SnapshotRow, encode};
 use anabranch_lease::{Lease, Position};
@@ -21,68 +21,106 @@ struct KclLease {
 
 #[derive(Clone, Copy)]
 enum Fault {
+    /// The consumer has finished the shard, but the catalog has lost the reshard that closed it.
     Reopened,
+    /// The catalog has lost the shard's creation.
     Lost,
+}
+
+/// KCL's leases by their table, and by their stream's name if the table has several streams.
+type KclTables = BTreeMap<(String, Option<String>), Vec<KclLease>>;
+
+/// The changes to one snapshot.
+struct Reset<'a> {
+    streams: &'a StreamMaps,
+    records: &'a Streams,
+    descriptions: Vec<String>,
+    /// The places of the rows to remove.
+    removed: BTreeSet<usize>,
 }
 
 /// Returns a description of each change.
 pub(crate) fn reset(snapshot: &mut Snapshot, streams: &StreamMaps, records: &Streams) -> Vec<String> {
-    let last = |stream: &StreamMap, shard| records.get(&stream.stream.uid)?.shards.get(&shard).copied();
-    let (mut changes, mut removed) = (Vec::new(), BTreeSet::new());
-    // By table, and by stream if the table has several.
-    let mut tables: BTreeMap<(String, Option<String>), Vec<KclLease>> = BTreeMap::new();
-    for (row, (key, value)) in snapshot.rows.iter_mut().enumerate() {
-        match SnapshotRow::decode(key, value) {
-            // A new stream would get the uid, and with it the group.
-            Some(SnapshotRow::Group(group)) if !streams.contains_key(&group.stream) => {
-                snapshot.groups -= 1;
-                removed.insert(row);
-            }
-            Some(SnapshotRow::Lease(group, ..)) if !streams.contains_key(&group.stream) => _ = removed.insert(row),
-            Some(SnapshotRow::Lease(group, shard, lease)) => {
-                let stream = &*streams[&group.stream];
-                let Some(fault) = fault(stream, shard, lease.position == Position::End) else { continue };
-                changes
-                    .push(fault.describe(&format!("consumer group {} of {}", group.name, stream.stream.name), shard));
-                let position = Position::Counter(last(stream, shard).map_or(Counter::ZERO, |last| last.last.next()));
-                match fault {
-                    Fault::Reopened => *value = encode(&Lease { position, ..lease }).into(),
-                    Fault::Lost => _ = removed.insert(row),
+    let mut reset = Reset { streams, records, descriptions: Vec::new(), removed: BTreeSet::new() };
+    reset.consumer_groups(snapshot);
+    for ((table, name), leases) in kcl_tables(snapshot) {
+        reset.kcl_table(snapshot, &table, name.as_deref(), leases);
+    }
+
+    let rows = std::mem::take(&mut snapshot.rows).into_iter().enumerate();
+    snapshot.rows = rows.filter(|(row, _)| !reset.removed.contains(row)).map(|(_, row)| row).collect();
+    reset.descriptions
+}
+
+fn kcl_tables(snapshot: &Snapshot) -> KclTables {
+    let mut tables = KclTables::new();
+    for (row, (key, value)) in snapshot.rows.iter().enumerate() {
+        let Some(SnapshotRow::Item(table, item)) = SnapshotRow::decode(key, value) else { continue };
+        let Some(parsed) = kcl::Lease::parse(&item) else { continue };
+        let Some(shard) = parsed.shard() else { continue };
+        let name = parsed.stream().map(|stream| stream.name.to_owned());
+        tables.entry((table, name)).or_default().push(KclLease { row, shard, item, parsed });
+    }
+    tables
+}
+
+impl Reset<'_> {
+    fn consumer_groups(&mut self, snapshot: &mut Snapshot) {
+        for (row, (key, value)) in snapshot.rows.iter_mut().enumerate() {
+            match SnapshotRow::decode(key, value) {
+                // The groups of a lost stream go too. A new stream would get its uid, and with it those groups.
+                Some(SnapshotRow::Group(group)) if !self.streams.contains_key(&group.stream) => {
+                    snapshot.groups -= 1;
+                    self.removed.insert(row);
                 }
+                Some(SnapshotRow::Lease(group, ..)) if !self.streams.contains_key(&group.stream) => {
+                    self.removed.insert(row);
+                }
+                Some(SnapshotRow::Lease(group, shard, lease)) => {
+                    let stream = &*self.streams[&group.stream];
+                    let Some(fault) = fault(stream, shard, lease.position == Position::End) else { continue };
+                    let owner = format!("consumer group {} of {}", group.name, stream.stream.name);
+                    self.descriptions.push(fault.describe(&owner, shard));
+
+                    match fault {
+                        Fault::Reopened => {
+                            let next = self.last_record(stream, shard).map_or(Counter::ZERO, |last| last.last.next());
+                            *value = encode(&Lease { position: Position::Counter(next), ..lease }).into();
+                        }
+                        Fault::Lost => _ = self.removed.insert(row),
+                    }
+                }
+                Some(SnapshotRow::Group(_) | SnapshotRow::Item(..)) | None => {}
             }
-            Some(SnapshotRow::Item(table, item)) => {
-                let Some(parsed) = kcl::Lease::parse(&item) else { continue };
-                let Some(shard) = parsed.shard() else { continue };
-                let name = parsed.stream().map(|stream| stream.name.to_owned());
-                tables.entry((table, name)).or_default().push(KclLease { row, shard, item, parsed });
-            }
-            Some(SnapshotRow::Group(_)) | None => {}
         }
     }
-    for ((table, name), leases) in tables {
+
+    fn kcl_table(&mut self, snapshot: &mut Snapshot, table: &str, name: Option<&str>, leases: Vec<KclLease>) {
         // A table of one stream does not name it. Of the streams that fit, the one with the fewest faults is assumed.
-        let named =
-            streams.values().filter(|map| name.as_ref().is_none_or(|name| *name == map.stream.name.to_string()));
+        let named = self.streams.values().filter(|map| name.is_none_or(|name| name == map.stream.name.as_str()));
         let fitting: Vec<&StreamMap> = named.map(|map| &**map).filter(|stream| fits(&leases, stream)).collect();
         let faults = |stream: &&StreamMap| leases.iter().filter_map(|lease| lease.fault(stream)).count();
-        let Some(stream) = fitting.iter().copied().min_by_key(faults) else { continue };
+        let Some(stream) = fitting.iter().copied().min_by_key(faults) else { return };
+
         for mut lease in leases {
             let Some(fault) = lease.fault(stream) else { continue };
-            changes.push(fault.describe(&format!("table {table}"), lease.shard));
+            self.descriptions.push(fault.describe(&format!("table {table}"), lease.shard));
             let Some(shard) = stream.shard(lease.shard) else {
-                removed.insert(lease.row);
+                self.removed.insert(lease.row);
                 continue;
             };
-            // The number of another stream's record would be rejected.
-            let last = last(stream, shard.id).filter(|_| fitting.len() == 1);
+
+            // If the stream is only a guess, start at the oldest record. Another stream's number would be rejected.
+            let last = self.last_record(stream, shard.id).filter(|_| fitting.len() == 1);
             let number = last.map(|last| SequenceNumber::of_record(shard.epoch(), last.last, last.arrival).to_string());
             kcl::reopen(&mut lease.item, number.unwrap_or(kcl::TRIM_HORIZON.to_owned()));
             snapshot.rows[lease.row].1 = encode(&lease.item).into();
         }
     }
-    let rows = std::mem::take(&mut snapshot.rows).into_iter().enumerate();
-    snapshot.rows = rows.filter(|(row, _)| !removed.contains(row)).map(|(_, row)| row).collect();
-    changes
+
+    fn last_record(&self, stream: &StreamMap, shard: ShardId) -> Option<manifest::Position> {
+        self.records.get(&stream.stream.uid)?.shards.get(&shard).copied()
+    }
 }
 
 fn fault(stream: &StreamMap, shard: ShardId, is_finished: bool) -> Option<Fault> {

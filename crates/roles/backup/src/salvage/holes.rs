@@ -5,7 +5,7 @@
 
 use anabranch_cluster::ReadablePage;
 use anabranch_consensus::{Committed, Machine, MachineError, Payload, replay};
-use anabranch_shard::{Command, Malformed, ShardState, StoredChunk};
+use anabranch_shard::{Command, GroupState, Malformed, ShardState, StoredChunk};
 use anabranch_storage::{Contents, ShardMachine};
 use anabranch_types::{Counter, ShardId, StreamUid};
 use anabranch_walog::{GroupLog, Hole};
@@ -44,21 +44,26 @@ impl Losses {
                 break;
             }
             if contents.state(|state| state.frozen_for().is_some()) {
-                // The hole may hold the verdict, which decides whether later puts were accepted.
+                // The hole may hold the end of the split, which decides whether later puts were accepted.
                 self.left_out.insert("records of a group that was being split".to_owned());
                 break;
             }
-            contents.state(|state| {
-                let start = |index| Counter::new(state.generation(), index, 0);
-                for shard in state.shards().filter(|shard| shard.state == ShardState::Open) {
-                    let gaps = self.gaps.entry((shard.stream, shard.epoch.shard)).or_default();
-                    let adjacent = gaps.pop_if(|gap| gap.end == start(id.index));
-                    gaps.push(adjacent.map_or(start(id.index), |gap| gap.start)..start(id.index + 1));
-                }
-            });
+
+            contents.state(|state| self.add_gaps(state, id.index));
             machine.apply(vec![Committed { id, payload: Payload::Blank }])?;
         }
         Ok(())
+    }
+
+    /// Gives each open shard a gap for all counters that the entry at `index` could have assigned.
+    fn add_gaps(&mut self, state: &GroupState, index: u64) {
+        let start = Counter::new(state.generation(), index, 0);
+        let end = Counter::new(state.generation(), index + 1, 0);
+        for shard in state.shards().filter(|shard| shard.state == ShardState::Open) {
+            let gaps = self.gaps.entry((shard.stream, shard.epoch.shard)).or_default();
+            let adjacent = gaps.pop_if(|gap| gap.end == start);
+            gaps.push(adjacent.map_or(start, |gap| gap.start)..end);
+        }
     }
 
     /// Whether `command` is safe to apply, whatever the holes before it held.
@@ -117,6 +122,7 @@ impl Losses {
         let reaches_gap = read.page.next >= gap.start.min(read.page.tip);
         // The tip follows the last command, which may precede a hole.
         read.page.tip = gaps.iter().map(|gap| gap.end).fold(read.page.tip, Counter::max);
+
         if gap.contains(&from) {
             read.page.next = gap.end;
             return Ok((ReadablePage { is_gap: true, ..read }, Bytes::new()));
@@ -124,6 +130,7 @@ impl Losses {
         if !reaches_gap {
             return Ok((read, list));
         }
+
         read.page.next = gap.start;
         let mut before = Vec::new();
         for chunk in StoredChunk::read_list(&list)?.iter().filter(|chunk| chunk.last() < gap.start) {

@@ -20,6 +20,7 @@ pub(super) fn mark_gaps(store: &RocksStore, state: &GroupState) -> Result<(), St
     Ok(())
 }
 
+/// Marks the places where a lost file can have been, unless the store has all the extent's bytes.
 fn mark_extent(store: &RocksStore, shard: ShardNo, extent: &Extent) -> Result<(), StoreError> {
     let keys = ChunkKey::range(shard);
     let mut bytes = 0;
@@ -35,6 +36,7 @@ fn mark_extent(store: &RocksStore, shard: ShardNo, extent: &Extent) -> Result<()
     if bytes >= extent.bytes || is_corrupt {
         return Ok(());
     }
+
     let starts = store.file_starts(extent.bucket.0, &keys.start)?;
     let mut marks = Batch::new();
     let mut mark = |key: ChunkKey| marks.put(Family::Bucket(extent.bucket.0), &key.encode(), &[]);
@@ -51,6 +53,7 @@ fn mark_extent(store: &RocksStore, shard: ShardNo, extent: &Extent) -> Result<()
         }
         ControlFlow::Continue(())
     })?;
+
     if next <= extent.last {
         mark(ChunkKey { shard, last: extent.last, arrival: extent.arrival });
     }

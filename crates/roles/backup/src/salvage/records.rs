@@ -76,6 +76,7 @@ impl<'a> Reader<'a> {
                 return Ok(pages.remove(0));
             }
         }
+
         let nothing = ChunkPage { next: from, tip: Counter::ZERO, visible_from: Timestamp::EPOCH };
         let tip = pages.first().map_or(Counter::ZERO, |(newest, _)| newest.page.tip);
         let (mut best, chunks) = best_page(from, pages).unwrap_or((ReadablePage::from(nothing), Bytes::new()));
@@ -196,7 +197,8 @@ impl Upload<'_> {
         if !self.extend(stream, is_ahead, label).await? {
             return failed(format!("{label} has changed while it was read: stop whatever writes to the directories"));
         }
-        let (positions, undecryptable) = (&self.streams[&uid].shards, reader.undecryptable.borrow());
+        let positions = &self.streams[&uid].shards;
+        let undecryptable = reader.undecryptable.borrow();
         let ends = stream.shards().iter().map(|shard| {
             let last = positions.get(&shard.id);
             let number = |last: &Position| SequenceNumber::of_record(shard.epoch(), last.last, last.arrival);
@@ -233,10 +235,12 @@ impl Upload<'_> {
                 _ => Source::Backup,
             });
         };
+
         if let Some(known) = known
             && !reader.has(uid, shard, known.last, known.arrival).await?
         {
-            // A group that the shard has left cannot overwrite its later records, whatever its term.
+            // The replica lacks the backup's last record. It may correct the backup only if an earlier salvage took
+            // that record from an older replica. A group that the shard has left never may, whatever its term.
             if earlier.is_none_or(|earlier| earlier >= replica.end) || replica.group < group {
                 // Later records without the backup's last one mean a directory that was restored from an old copy.
                 let has_later = row.newest.is_some_and(|newest| newest.arrival > known.arrival);
@@ -246,6 +250,7 @@ impl Upload<'_> {
                 return Ok(Source::Diverged);
             }
         }
+
         origin.replicas.insert((uid, shard), replica.end.max(earlier.unwrap_or_default()));
         Ok(if row.state == ShardState::Open { Source::Survivor } else { Source::Sealed })
     }
@@ -259,7 +264,9 @@ impl Upload<'_> {
         shard: ShardId,
         known: Position,
     ) -> Result<bool, BackupError> {
-        let (mut records, mut shared) = (self.streams[&uid].clone(), None);
+        let mut records = self.streams[&uid].clone();
+        // The last chunk that the backup and the replica both have.
+        let mut shared = None;
         for place in (0..records.segments.len()).rev() {
             let Some(pages) = self.read_pages(&records.segments[place]).await? else { return Ok(false) };
             for chunk in pages.iter().filter(|(of, _)| *of == shard).flat_map(|(_, chunks)| chunks).rev() {
@@ -268,6 +275,7 @@ impl Upload<'_> {
                     break;
                 }
             }
+
             let (kept, removed) = split(&pages, shard, shared.map_or(Counter::ZERO, |shared| shared.last.next()));
             if removed.first.is_some() {
                 let kept = self.store(kept).await?;
@@ -277,6 +285,7 @@ impl Upload<'_> {
                 break;
             }
         }
+
         records.shards.remove(&shard);
         records.shards.extend(shared.map(|shared| (shard, shared)));
         self.streams.insert(uid, records);

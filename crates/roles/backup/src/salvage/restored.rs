@@ -25,7 +25,8 @@ pub(super) struct Inherited {
 }
 
 impl Job<'_> {
-    /// `backed_up` are the streams of the cluster's own newest backup.
+    /// Searches the backups for the sources of restored streams. `backed_up` are the streams of the cluster's own
+    /// newest backup, which need none.
     pub(super) async fn inherit(
         &self,
         reader: &Reader<'_>,
@@ -36,6 +37,7 @@ impl Job<'_> {
         let Some(restore) = reader.survivors.catalog.restore() else { return Ok(inherited) };
         let mut wanted: Vec<&StreamMap> = reader.streams.values().map(|map| &**map).collect();
         wanted.retain(|map| !backed_up.contains(&map.stream.uid));
+
         // The catalog names only the backup of the latest restore. An earlier one took the newest that fits.
         let latest = start.ids.iter().filter(|id| **id == restore.backup && restore.stage == RestoreStage::Finished);
         for (id, is_latest) in latest.map(|id| (id, true)).chain(start.ids.iter().rev().map(|id| (id, false))) {
@@ -44,13 +46,16 @@ impl Job<'_> {
             }
             self.progress(|| format!("looking for restored streams in backup {id}"));
             let Some((manifest, state)) = self.readable(id).await? else { continue };
+
             let moved = |uids: &[(StreamUid, StreamUid)]| {
-                let (mut snapshot, uids) = (state.coordination.clone(), BTreeMap::from_iter(uids.iter().copied()));
+                let mut snapshot = state.coordination.clone();
+                let uids = BTreeMap::from_iter(uids.iter().copied());
                 snapshot.move_groups(&uids, restore.generation).map_err(unreadable).map(|()| snapshot)
             };
             if is_latest && restore.streams.is_empty() {
                 inherited.tables = Some((id.clone(), manifest.created, moved(&[])?));
             }
+
             for (uid, records) in &manifest.streams {
                 let image = state.streams.get(uid).ok_or_else(|| unreadable("the state lacks a stream"))?;
                 let source = stream_of(*uid, image)?;
@@ -85,7 +90,8 @@ impl Job<'_> {
         if lacking.is_empty() {
             return Ok(None);
         }
-        let (id, mut location) = (&restore.backup, "LOCATION");
+        let id = &restore.backup;
+        let mut location = "LOCATION";
         if start.ids.contains(id) {
             self.repository.touch(&pin_name(id, start.cluster.id)).await?;
             location = &self.repository.location;
@@ -107,7 +113,8 @@ impl Job<'_> {
 }
 
 fn is_same(one: &StreamMap, other: &StreamMap) -> bool {
-    let (one, other) = (&one.stream, &other.stream);
+    let one = &one.stream;
+    let other = &other.stream;
     (one.account, &one.name, one.created) == (other.account, &other.name, other.created)
 }
 

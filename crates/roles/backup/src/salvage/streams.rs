@@ -16,12 +16,15 @@ pub(super) fn merge(catalog: &ShardMap, base: Option<&Base>, now: Timestamp) -> 
     for (uid, image) in base.iter().flat_map(|base| &base.state.streams) {
         streams.insert(*uid, stream_of(*uid, image)?);
     }
+
     // A stream that is being created counts too, because a later catalog may have activated it.
     let live = |uid| catalog.stream(uid).filter(|own| own.stream.status != StreamStatus::Deleting);
     streams.retain(|uid, _| live(*uid).is_some() || catalog.hidden_stream(*uid).is_some() || !catalog.has_had(*uid));
+
     let has_newer_catalog = base.is_some_and(|base| base.origin.catalog > Some(catalog.version()));
     for own in catalog.streams().filter_map(|own| live(own.stream.uid)) {
-        let (uid, image) = (own.stream.uid, Image::of_resharded(own, now));
+        let uid = own.stream.uid;
+        let image = Image::of_resharded(own, now);
         let image = match streams.get(&uid) {
             None if has_newer_catalog => continue,
             Some(known) if known.stream.version > own.stream.version => continue,
@@ -33,6 +36,7 @@ pub(super) fn merge(catalog: &ShardMap, base: Option<&Base>, now: Timestamp) -> 
         };
         streams.insert(uid, stream_of(uid, &image.encode())?);
     }
+
     // A stream was deleted if a later one has its name.
     let newest: BTreeMap<_, _> =
         streams.iter().map(|(uid, map)| ((map.stream.account, &map.stream.name), *uid)).collect();

@@ -115,26 +115,39 @@ impl Survivors {
                 dirs.iter().map(|dir| Ok((cluster_of(dir)?, lock(dir)?))).collect::<Result<_, BackupError>>()?;
             let Some(&cluster) = clusters.first() else { return failed("no data directory was given") };
             if let Some((dir, other)) = dirs.iter().zip(&clusters).find(|(_, other)| **other != cluster) {
-                let (first, dir) = (dirs[0].display(), dir.display());
+                let first = dirs[0].display();
+                let dir = dir.display();
                 return failed(format!(
                     "{first} belongs to cluster {cluster} and {dir} to {other}: pass those of only one"
                 ));
             }
+
             let scratch = tempfile::Builder::new().prefix("anabranch-salvage-").permissions(private()).tempdir();
             let scratch = scratch.or_else(|error| failed(format!("cannot create a directory in TMPDIR: {error}")))?;
             let shared = SharedResources::new(&SharedOptions::default()).or_else(|error| failed(error.to_string()))?;
-            let (catalog, replicas, problems) = Default::default();
-            let _locks = locks.into_iter().flatten().collect();
-            let mut all =
-                Survivors { cluster, catalog, replicas, problems, tier: None, refers_to_tier: false, scratch, _locks };
-            let (shared, mut newest) = (Arc::new(shared), (0, 0));
+            let shared = Arc::new(shared);
+            let mut all = Survivors {
+                cluster,
+                catalog: Arc::default(),
+                replicas: Vec::new(),
+                problems: Vec::new(),
+                tier: None,
+                refers_to_tier: false,
+                scratch,
+                _locks: locks.into_iter().flatten().collect(),
+            };
+
+            let mut newest = (0, 0);
             for (nth, dir) in dirs.iter().enumerate() {
                 (job.report)(&format!("reading {}", dir.display()));
-                if let Some((end, catalog)) = all.add(job, (nth, dir), &shared).await?.filter(|(end, _)| *end > newest)
+                if let Some((end, catalog)) = all.add(job, nth, dir, &shared).await?
+                    && end > newest
                 {
-                    (newest, all.catalog) = (end, catalog);
+                    newest = end;
+                    all.catalog = catalog;
                 }
             }
+
             all.replicas.sort_by_key(|replica| std::cmp::Reverse(replica.end));
             match all.catalog.restore().filter(|_| all.catalog.is_restoring()) {
                 Some(begun) => {
@@ -149,26 +162,29 @@ impl Survivors {
     async fn add(
         &mut self,
         job: &Job<'_>,
-        (nth, dir): (usize, &Path),
+        nth: usize,
+        dir: &Path,
         shared: &Arc<SharedResources>,
     ) -> Result<Option<(LogEnd, Arc<ShardMap>)>, BackupError> {
-        let (name, log_dir, stores) = (dir.display().to_string(), dir.join("log"), dir.join("groups"));
+        let name = dir.display().to_string();
+        let log_dir = dir.join("log");
+        let stores = dir.join("groups");
         let (log, mut faults) = match blocking(move || Walog::open_read_only(&log_dir)).await? {
             Ok((log, corrupt)) => (Some(log), log_faults(&corrupt)),
             Err(error) => (None, vec![format!("its log is unreadable: {}", causes(&error))]),
         };
         let logged: BTreeSet<GroupId> = log.iter().flat_map(Walog::groups).collect();
         let mut groups = logged.clone();
-        let names = std::fs::read_dir(&stores).into_iter().flatten().flatten().map(|entry| entry.file_name());
-        // An interrupted split can leave a partial copy of a store.
-        let names = names.filter(|name| !name.as_encoded_bytes().ends_with(b".tmp"));
-        groups.extend(names.filter_map(|name| name.to_str()?.split('.').next()?.parse().ok()).map(GroupId));
+        groups.extend(stored_groups(&stores));
+
+        // The catalog is the lowest group, so it is known before the others are read.
         let first = self.replicas.len();
         let mut catalog: Option<(LogEnd, Arc<ShardMap>)> = None;
         for group in groups {
             if catalog.as_ref().is_some_and(|(_, map)| is_spare(map, &self.replicas[first..], group, &logged)) {
                 continue;
             }
+
             job.progress(|| format!("{name}: applying the log of group {group}"));
             let files = Files {
                 dirs: StateDirs::new(&stores, &format!("{:05}", group.0)),
@@ -192,19 +208,14 @@ impl Survivors {
             };
             faults.extend(found.iter().map(|fault| format!("group {group} is incomplete: {fault}")));
         }
-        // A store that has applied entries has had a log.
-        let stored = self.replicas[first..].iter().map(|replica| replica.group);
-        let stored = catalog.iter().filter(|(end, _)| *end > (0, 0)).map(|_| GroupId::METADATA).chain(stored);
-        let unlogged: Vec<GroupId> = stored.filter(|group| log.is_some() && !logged.contains(group)).collect();
-        if log.is_some() && logged.is_empty() && dir.join("bootstrapped").exists() {
-            faults.push("its log is missing, and with it all that was not flushed".to_owned());
-        } else if !unlogged.is_empty() {
-            faults.push(format!("the log of {} is missing, and with it all that was not flushed", named(&unlogged)));
+
+        if log.is_some() {
+            // A store that has applied entries has had a log.
+            let applied = catalog.iter().filter(|(end, _)| *end > (0, 0)).map(|_| GroupId::METADATA);
+            let applied = applied.chain(self.replicas[first..].iter().map(|replica| replica.group));
+            faults.extend(missing_log(dir, &logged, applied));
         }
-        // A log without table writes does not date the tables, but the node was in its groups until its last tick.
-        let own = &mut self.replicas[first..];
-        let tick = own.iter().map(|replica| replica.contents.state(GroupState::trim_clock)).max().unwrap_or_default();
-        own.iter_mut().filter(|replica| replica.changed == Timestamp::EPOCH).for_each(|replica| replica.changed = tick);
+        date_tables(&mut self.replicas[first..]);
         self.problems.extend(faults.into_iter().map(|fault| format!("{name}: {fault}")));
         Ok(catalog)
     }
@@ -232,33 +243,14 @@ impl Files {
     fn load<M: Machine>(&self, open: Opening<M>, replay: Replaying<M>) -> (Option<M>, Losses, Vec<String>) {
         let options = StoreOptions { open_files_max: OPEN_FILES_MAX, ..StoreOptions::default() };
         let mut lost = Vec::new();
-        let mut stored = || -> Result<M, Box<dyn Error>> {
-            let store = RocksStore::open_linked(&self.dirs.only_or_current()?, &self.scratch, &options, &self.shared)?;
-            let store: Arc<dyn Store> = Arc::new(store);
-            let machine = open(Arc::clone(&store))?;
-            // Opening reads few blocks. Corruption in the others is worth finding only if the log can replace them.
-            let log = self.log.as_ref().filter(|log| log.holes().is_empty()).map(GroupLog::state);
-            if log.is_some_and(|log| log.purged.is_none() && log.last >= machine.applied().last) {
-                for family in store.buckets().into_iter().map(Family::Bucket).chain([Family::Meta]) {
-                    store.scrub(family, &[], &mut |_, _| ControlFlow::Continue(()))?;
-                }
-            } else if let Ok(Some((readable, files))) = self.without_lost_files(&options) {
-                // After an error, the export reports the rest of each affected bucket as a gap.
-                lost = files;
-                return open(readable);
-            }
-            Ok(machine)
-        };
-        // The log of a young group is still whole, and replaces its store.
-        let empty = || -> Result<M, Box<dyn Error>> {
-            open(Arc::new(RocksStore::open(&self.scratch.with_extension("empty"), &options, &self.shared)?))
-        };
         let mut faults = Vec::new();
-        let machine = stored().or_else(|error| {
+        let machine = self.open_store(open, &options, &mut lost).or_else(|error| -> Result<M, Box<dyn Error>> {
             faults.push(format!("its store is unreadable: {}", causes(&*error)));
-            empty()
+            // The log of a young group is still whole, and can fill an empty store.
+            open(Arc::new(RocksStore::open(&self.scratch.with_extension("empty"), &options, &self.shared)?))
         });
         let mut machine = machine.ok();
+
         let mut losses = Losses::default();
         if let (Some(machine), Some(log)) = (&mut machine, &self.log) {
             match replay(&mut losses, log, machine) {
@@ -269,6 +261,32 @@ impl Files {
         }
         faults.extend(lost.into_iter().chain(losses.describe()));
         (machine, losses, faults)
+    }
+
+    /// Opens a linked copy of the store. If it lacks files of records, they become gaps, and `lost` describes them.
+    fn open_store<M: Machine>(
+        &self,
+        open: Opening<M>,
+        options: &StoreOptions,
+        lost: &mut Vec<String>,
+    ) -> Result<M, Box<dyn Error>> {
+        let store = RocksStore::open_linked(&self.dirs.only_or_current()?, &self.scratch, options, &self.shared)?;
+        let store: Arc<dyn Store> = Arc::new(store);
+        let machine = open(Arc::clone(&store))?;
+
+        // Opening reads few blocks. Corruption in the others is worth finding only if the log can replace the whole
+        // store.
+        let log = self.log.as_ref().filter(|log| log.holes().is_empty()).map(GroupLog::state);
+        if log.is_some_and(|log| log.purged.is_none() && log.last >= machine.applied().last) {
+            for family in store.buckets().into_iter().map(Family::Bucket).chain([Family::Meta]) {
+                store.scrub(family, &[], &mut |_, _| ControlFlow::Continue(()))?;
+            }
+        } else if let Ok(Some((readable, files))) = self.without_lost_files(options) {
+            // An error above needs no handling: the export then reports the rest of each affected bucket as a gap.
+            *lost = files;
+            return open(readable);
+        }
+        Ok(machine)
     }
 
     /// Returns a store that has gaps instead of its lost files of records, or `None` if it has lost none.
@@ -330,10 +348,12 @@ impl Files {
         if end_of(&machine) <= known {
             return Ok(None);
         }
+
         if group != GroupId::METADATA {
             Contents::from(ShardMachine::open(shared(), None)?).state(|state| lost_files::mark_gaps(&store, state))?;
         }
         faults.push("its store was rebuilt from its SST files, and no MANIFEST confirms that all exist".to_owned());
+
         let mut losses = Losses::default();
         if let Some(Err(error)) = self.log.as_ref().map(|log| replay(&mut losses, log, &mut machine)) {
             faults.push(format!("its log cannot be applied: {error}"));
@@ -342,8 +362,9 @@ impl Files {
         Ok(Some((machine, losses, faults)))
     }
 
-    /// The parent's `Freeze`, if this is the child of a split and has no later command of its own. Such a child already
-    /// has a higher term, but the split may have been cancelled, and the parent may have continued in its old term.
+    /// Where to rank the child of a split that has no entry of its own yet: at its parent's `Freeze`. The child already
+    /// has a higher term, and would otherwise outrank the parent. But the split may have been cancelled, and the parent
+    /// may have accepted more records in its old term.
     fn frozen_end(&self, contents: &Contents) -> Option<LogEnd> {
         let index = contents.state(GroupState::applied);
         let entry = self.log.as_ref()?.read(index..index + 1, 0).ok()?.pop()?;
@@ -363,6 +384,33 @@ impl Files {
             Replica { dir, group, end, contents, losses, changed }
         });
         (replica, faults)
+    }
+}
+
+/// The groups that have a store in `stores`.
+fn stored_groups(stores: &Path) -> impl Iterator<Item = GroupId> {
+    let names = std::fs::read_dir(stores).into_iter().flatten().flatten().map(|entry| entry.file_name());
+    // An interrupted split can leave a partial copy of a store.
+    let names = names.filter(|name| !name.as_encoded_bytes().ends_with(b".tmp"));
+    names.filter_map(|name| name.to_str()?.split('.').next()?.parse().ok()).map(GroupId)
+}
+
+/// The fault of a readable log that lacks some of the `expected` groups.
+fn missing_log(dir: &Path, logged: &BTreeSet<GroupId>, expected: impl Iterator<Item = GroupId>) -> Option<String> {
+    if logged.is_empty() && dir.join("bootstrapped").exists() {
+        return Some("its log is missing, and with it all that was not flushed".to_owned());
+    }
+    let unlogged: Vec<GroupId> = expected.filter(|group| !logged.contains(group)).collect();
+    (!unlogged.is_empty())
+        .then(|| format!("the log of {} is missing, and with it all that was not flushed", named(&unlogged)))
+}
+
+/// Dates the tables of one node whose log has no write to them. The node was in its groups until its last tick, so they
+/// were current then.
+fn date_tables(replicas: &mut [Replica]) {
+    let tick = replicas.iter().map(|replica| replica.contents.state(GroupState::trim_clock)).max().unwrap_or_default();
+    for replica in replicas.iter_mut().filter(|replica| replica.changed == Timestamp::EPOCH) {
+        replica.changed = tick;
     }
 }
 

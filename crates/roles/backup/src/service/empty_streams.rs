@@ -41,6 +41,7 @@ impl BackupService {
         let stream = &map.stream;
         let level = self.view.load().feature_level;
         let records = self.records_of(map).await?;
+
         let reason = if stream.status == StreamStatus::Deleting {
             return Ok(());
         } else if stream.account != self.account || !names.contains(stream.name.as_str()) {

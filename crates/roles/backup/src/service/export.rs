@@ -113,12 +113,15 @@ impl BackupService {
                 return Ok(pack(&ReadablePage::from(page), &chunks));
             }
         };
+
         let map = self.newest_map().await?;
         let group = group_of(&map, uid, shard).and_then(|group| map.group(group)).ok_or(corruption.clone())?;
-        let (id, call) = (group.id, BackupCall::ExportReadable(uid, shard, from));
+        let id = group.id;
+        let call = BackupCall::ExportReadable(uid, shard, from);
         let nodes: Vec<NodeId> = group.members().map(|member| member.node).collect();
         let calls: Vec<_> = nodes.into_iter().map(|node| self.read_replica(node, id, call)).collect();
         let pages: Vec<_> = try_join_all(calls).await?.into_iter().flatten().collect();
+
         // The leader has the highest tip, which is above every acknowledged record.
         let tip = pages.iter().map(|(read, _)| read.page.tip).max().unwrap_or(from);
         let (mut read, chunks) = best_page(from, pages).ok_or(corruption)?;

@@ -12,7 +12,8 @@ const RESOLUTION_MS: u64 = 60_000;
 impl BackupService {
     pub(super) async fn record_backup(&self, age: Duration, interval: &Bytes) -> Result<Bytes, CallFailed> {
         let began = self.env.now().minus(age);
-        let (level, last) = (self.view.load().feature_level, self.view.load().map.last_backup());
+        let level = self.view.load().feature_level;
+        let last = self.view.load().map.last_backup();
         let is_known = last.is_some_and(|last| last.as_millis().abs_diff(began.as_millis()) < RESOLUTION_MS);
         if level >= STREAM_RESTORE_LEVEL && !is_known {
             propose(&self.metadata, &RecordBackup { began }).await?.map_err(rejected)?;

@@ -1,4 +1,7 @@
-//! Serves the calls of `backup restore` and `backup cancel-restore`.
+//! Serves the calls of `backup restore` and `backup cancel-restore`. The crate's `restore.rs` describes their order.
+//!
+//! The node keeps nothing between calls. The catalog records the pending restore, and its streams are *hidden* there
+//! until it finishes.
 
 use super::{BackupService, CallFailed, PAGE_TIME, rejected};
 use crate::call::{Call, LatestRestore, RESTORE_ENDED, RestoreInfo};
@@ -27,71 +30,105 @@ const ID_BYTES_MAX: usize = 128;
 /// How long a cancellation deletes streams itself. The controllers delete the rest.
 const DELETE_TIMEOUT: Duration = Duration::from_secs(30);
 
+fn check_id(backup: &str) -> Result<(), CallFailed> {
+    if backup.len() > ID_BYTES_MAX {
+        return Err(rejected(format!("the id of a backup has at most {ID_BYTES_MAX} bytes")));
+    }
+    Ok(())
+}
+
 impl BackupService {
     pub(super) async fn serve_restore(&self, call: Call, payload: &Bytes) -> Result<Bytes, CallFailed> {
+        match call {
+            Call::DescribeRestore => self.describe_restore().await,
+            Call::CheckKeys => self.check_keys(&self.image(payload)?).await,
+            Call::ImportChunks(uid, shard) => {
+                self.check_chunk_formats(payload).await?;
+                self.import(uid, shard, BackupCall::ImportChunks, payload).await
+            }
+            Call::ImportTier(uid, shard) => self.import(uid, shard, BackupCall::ImportTier, payload).await,
+            Call::CheckTier(shard) => self.check_tier(shard, payload).await,
+            Call::ReadTier(shard, read) => self.call_any_leader(BackupCall::ReadTier(shard, read), payload).await,
+            Call::AdoptStream { retention_min } => self.adopt_stream(self.image(payload)?, retention_min).await,
+            Call::CancelRestore(generation) => self.cancel_restore(generation).await,
+            call => self.serve_without_reply(call, payload).await.map(|()| Bytes::new()),
+        }
+    }
+
+    async fn serve_without_reply(&self, call: Call, payload: &Bytes) -> Result<(), CallFailed> {
+        match call {
+            Call::CheckStreams { names, shards, on_demand } => self.check_streams(&names, shards, on_demand).await,
+            Call::BeginRestore { backup, generation } => self.begin_restore(backup, generation, payload).await,
+            Call::BeginStreamRestore { backup, generation, names } => {
+                self.begin_stream_restore(backup, generation, &names).await
+            }
+            Call::ReserveStream { retention_min } => self.reserve_stream(self.image(payload)?, retention_min).await,
+            Call::RestoreStream { stream, retention_min } => {
+                self.restore_stream(stream, self.image(payload)?, retention_min).await
+            }
+            Call::ImportCoordination => self.import_coordination(payload).await,
+            Call::ImportQueue(key, shard) => self.import_queue(key, shard, payload).await,
+            Call::BorrowTier(uid, sources) => {
+                let sources = sources.into_iter().map(|(cluster, stream)| (ClusterId(cluster), stream)).collect();
+                self.change_catalog(&BorrowTier { uid, sources }).await.map(drop)
+            }
+            Call::SealShards(uid) => self.seal_shards(uid).await,
+            Call::FinishRestore { backup } => self.finish_restore(backup).await,
+            _ => Err(rejected("the call is not part of a restore")),
+        }
+    }
+
+    /// Decodes rows of the catalog from a backup, and gives each queue a new secret, which voids its old receipt
+    /// handles.
+    fn image(&self, payload: &Bytes) -> Result<Image, CallFailed> {
         let secret = || {
             let mut bytes = [0; 32];
             self.env.random.fill(&mut bytes);
             TokenSecret::new(bytes)
         };
-        let image = || Image::decode(payload).map(|image| image.with_secrets(secret)).map_err(rejected);
-        match call {
-            Call::DescribeRestore => return self.describe_restore().await,
-            Call::CheckKeys => return self.check_keys(&image()?).await,
-            Call::ImportChunks(uid, shard) => {
-                self.check_chunk_formats(payload).await?;
-                return self.import(uid, shard, BackupCall::ImportChunks, payload).await;
-            }
-            Call::ImportTier(uid, shard) => return self.import(uid, shard, BackupCall::ImportTier, payload).await,
-            Call::CheckTier(shard) => return self.check_tier(shard, payload).await,
-            Call::ReadTier(shard, read) => {
-                return self.call_any_leader(BackupCall::ReadTier(shard, read), payload).await;
-            }
-            Call::AdoptStream { retention_min } => return self.adopt_stream(image()?, retention_min).await,
-            Call::CancelRestore(generation) => return self.cancel_restore(generation).await,
-            Call::BeginRestore { backup, .. }
-            | Call::BeginStreamRestore { backup, .. }
-            | Call::FinishRestore { backup }
-                if backup.len() > ID_BYTES_MAX =>
-            {
-                return Err(rejected(format!("the id of a backup has at most {ID_BYTES_MAX} bytes")));
-            }
-            Call::CheckStreams { names, shards, on_demand } => self.check_streams(&names, shards, on_demand).await?,
-            Call::BeginRestore { backup, generation } => {
-                self.change_catalog(&BeginRestore { backup: backup.clone(), generation, accounts: image()? }).await?;
-                tracing::info!(backup, "restore has begun; streams and tables are hidden until it finishes");
-            }
-            Call::BeginStreamRestore { backup, generation, names } => {
-                let streams = self.qualified(&names)?;
-                self.change_catalog(&BeginStreamRestore { backup: backup.clone(), generation, streams }).await?;
-                tracing::info!(backup, streams = names.len(), "restore of chosen streams has begun");
-            }
-            Call::ReserveStream { retention_min } => {
-                let adopt = AdoptStream { image: image()?, retention_min: retention_min.min(RETENTION_MAX) };
-                propose(&self.metadata, &adopt).await?.map_err(rejected)?;
-            }
-            Call::ImportCoordination => self.import_coordination(payload).await?,
-            Call::RestoreStream { stream, retention_min } => {
-                let retention_min = retention_min.min(RETENTION_MAX);
-                self.change_catalog(&RestoreStream { image: image()?, retention_min }).await?;
-                self.create_shards(stream).await?;
-            }
-            Call::ImportQueue(key, shard) => self.import_queue(key, shard, payload).await?,
-            Call::BorrowTier(uid, sources) => {
-                let sources = sources.into_iter().map(|(cluster, stream)| (ClusterId(cluster), stream)).collect();
-                self.change_catalog(&BorrowTier { uid, sources }).await?;
-            }
-            Call::SealShards(uid) => self.seal_shards(uid).await?,
-            Call::FinishRestore { backup } => {
-                self.change_catalog(&FinishRestore { backup: backup.clone() }).await?;
-                tracing::info!(backup, "restore has finished");
-            }
-            _ => return Err(rejected("the call is not part of a restore")),
-        }
-        Ok(Bytes::new())
+        Image::decode(payload).map(|image| image.with_secrets(secret)).map_err(rejected)
     }
 
-    /// A command that was paused while its restore was cancelled must not act on the next one.
+    async fn begin_restore(&self, backup: String, generation: u8, accounts: &Bytes) -> Result<(), CallFailed> {
+        check_id(&backup)?;
+        let accounts = self.image(accounts)?;
+        self.change_catalog(&BeginRestore { backup: backup.clone(), generation, accounts }).await?;
+        tracing::info!(backup, "restore has begun; streams and tables are hidden until it finishes");
+        Ok(())
+    }
+
+    async fn begin_stream_restore(
+        &self,
+        backup: String,
+        generation: u8,
+        names: &BTreeSet<String>,
+    ) -> Result<(), CallFailed> {
+        check_id(&backup)?;
+        let streams = self.qualified(names)?;
+        self.change_catalog(&BeginStreamRestore { backup: backup.clone(), generation, streams }).await?;
+        tracing::info!(backup, streams = names.len(), "restore of chosen streams has begun");
+        Ok(())
+    }
+
+    async fn reserve_stream(&self, image: Image, retention_min: Duration) -> Result<(), CallFailed> {
+        let adopt = AdoptStream { image, retention_min: retention_min.min(RETENTION_MAX) };
+        propose(&self.metadata, &adopt).await?.map(drop).map_err(rejected)
+    }
+
+    async fn restore_stream(&self, uid: StreamUid, image: Image, retention_min: Duration) -> Result<(), CallFailed> {
+        self.change_catalog(&RestoreStream { image, retention_min: retention_min.min(RETENTION_MAX) }).await?;
+        self.create_shards(uid).await
+    }
+
+    async fn finish_restore(&self, backup: String) -> Result<(), CallFailed> {
+        check_id(&backup)?;
+        self.change_catalog(&FinishRestore { backup: backup.clone() }).await?;
+        tracing::info!(backup, "restore has finished");
+        Ok(())
+    }
+
+    /// Serves the call in `message` only while the restore of `generation` is pending. Otherwise a command that was
+    /// paused while its restore was cancelled could act on the next one.
     pub(super) async fn serve_during(&self, generation: u8, message: &Bytes) -> Result<Bytes, CallFailed> {
         let (call, payload) = unpack::<Call>(message)?;
         let map = self.newest_map().await?;
@@ -133,6 +170,7 @@ impl BackupService {
                 Some(_) => return Err(rejected(RestoreError::Exists { name })),
             }
         }
+
         let (shards_max, on_demand_max) = self.gateway.stream_quotas();
         for (what, wanted, used, limit) in [
             ("open shards", shards, map.open_shard_count(self.account), shards_max),
@@ -167,13 +205,15 @@ impl BackupService {
         self.newest_map().await
     }
 
+    /// Adds a hidden stream and creates its shards. Returns its uid here.
     async fn adopt_stream(&self, image: Image, retention_min: Duration) -> Result<Bytes, CallFailed> {
         let source = image.load().map_err(rejected)?;
         let map = self.change_catalog(&AdoptStream { image, retention_min: retention_min.min(RETENTION_MAX) }).await?;
         let mut hidden = map.hidden_streams().map(|hidden| &hidden.stream);
         let found = hidden.find_map(|own| Some((own, &source.stream_named(own.account, &own.name)?.stream)));
         let (adopted, wanted) = found.ok_or_else(|| rejected(RESTORE_ENDED))?;
-        // The catalog records only the new name of a copy.
+        // The catalog knows a copy only by its new name, so a second run could fill it from another original. The id of
+        // the request that created the original tells them apart.
         if adopted.request != wanted.request {
             let remedy = "use the --stream and --as with which its restore began";
             return Err(rejected(format!("{} is partly restored from another stream: {remedy}", adopted.name)));
@@ -191,6 +231,7 @@ impl BackupService {
         // Below this level no channel was restored, but a backup can have the rows of one that had just been deleted.
         let has_channels = self.view.load().feature_level >= CHANNELS_LEVEL;
         rows.retain(|(key, _)| has_channels || !key.starts_with(CHANNEL_ROWS));
+
         self.coordinate(CoordinationCommand::Import { generation, map_version: map.version(), rows }).await?;
         // A cancellation may have removed the tables before these rows arrived.
         let map = self.newest_map().await?;
@@ -223,7 +264,8 @@ impl BackupService {
         self.coordinate(CoordinationCommand::RemoveTables(created_until)).await
     }
 
-    /// The consumer groups go with their streams.
+    /// Removes the restored tables, and then deletes the hidden streams, whose consumer groups go with them. Returns
+    /// how many are still being deleted.
     async fn cancel_restore(&self, generation: u8) -> Result<Bytes, CallFailed> {
         let map = self.change_catalog(&CancelRestore { generation, stage: RestoreStage::Cancelling }).await?;
         if map.pending_restore().is_some() {
@@ -231,6 +273,7 @@ impl BackupService {
         }
         let map = self.change_catalog(&CancelRestore { generation, stage: RestoreStage::Cancelled }).await?;
         tracing::info!(generation, "restore is cancelled");
+
         let uids = deleting(&map, generation);
         let deletions = async {
             for uid in uids {
@@ -261,6 +304,7 @@ impl BackupService {
                 retention_change: map.stream.retention_changes.last,
             });
             creations.push(async move {
+                // This raises the group's generation, so that its new records follow all imported and lost ones.
                 self.call_group(group, BackupCall::PrepareImport(uid, generation), &[]).await?;
                 let created = self.router.call(group, self.deadline(), move |node| {
                     let new = Arc::clone(&new);
