@@ -101,7 +101,8 @@ pub(crate) fn check_state(directory: &Path, state: &State) -> anyhow::Result<()>
 
 /// Cuts the shard's file to `length`, and appends the records durably. Returns the new length.
 pub(crate) async fn append(directory: &Path, shard: &str, length: u64, records: Vec<Record>) -> anyhow::Result<u64> {
-    let (path, shard) = (file_of(directory, shard), shard.to_owned());
+    let path = file_of(directory, shard);
+    let shard = shard.to_owned();
     let actual = fs::metadata(&path).map_or(0, |file| file.len());
     ensure!(actual >= length, "{} lacks exported records; export to a new directory", path.display());
     if actual == length && records.is_empty() {
@@ -138,7 +139,8 @@ pub(crate) fn write_manifest(directory: &Path, state: &State, source: Summary, c
         };
         (id.clone(), file)
     });
-    let (stream, retention_hours) = (source.identity, source.retention_hours as u32);
+    let stream = source.identity;
+    let retention_hours = source.retention_hours as u32;
     let from_ms = Some(state.header.promised_ms);
     let manifest = Manifest { version: VERSION, complete, stream, retention_hours, from_ms, shards: shards.collect() };
     replace(&path, |out| Ok(serde_json::to_writer_pretty(out, &manifest)?)).map(drop)
@@ -232,6 +234,7 @@ impl<'a> FileReader<'a> {
         if expected == 0 {
             return Ok(end);
         }
+
         let mut memory = archive.lane.reserve(PAGE_BYTES + LINE_BYTES_MAX).await;
         let parts = || salvage.map_or_else(|| listed.whole(), |salvage| salvage.parts.clone());
         let mut lines = self.lines.take().unwrap_or_else(|| Box::new(Lines::new(path, parts())));
@@ -242,6 +245,7 @@ impl<'a> FileReader<'a> {
             ensure!(count == expected, "it has changed during the import; run the command again");
             return Ok(end);
         }
+
         let start = records.iter().position(|record| match &self.position {
             Position::Oldest => true,
             Position::Time(ms) => record.arrival_ms >= *ms,
@@ -250,6 +254,7 @@ impl<'a> FileReader<'a> {
         });
         records.drain(..start.unwrap_or(records.len()));
         if start.is_some() {
+            // All later records are wanted.
             self.position = Position::Oldest;
         }
         Ok(Page { records, _memory: memory.split(bytes), ..Page::default() })

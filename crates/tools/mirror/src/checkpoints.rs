@@ -84,12 +84,14 @@ pub fn move_checkpoints<'a>(
         state.check_streams(path, &source.describe().await?.identity, Some(&target.describe().await?.identity))?;
         source.list().await?;
         let shards = target.list().await?;
+
         let (checkpoints, leases) = match &options.from {
             Application::Kcl(name) => kcl::Table::new(source, options.source_dynamodb.clone(), name)?.read().await?,
             Application::Group(name) => (group::read(source, name).await?, Vec::new()),
         };
         let (translated, moved) = translate::all(source, target, &state, path, checkpoints).await?;
         let translated = translate::complete(&shards, translated);
+
         match &options.to {
             _ if options.dry_run => {}
             Application::Kcl(name) => {

@@ -14,7 +14,8 @@ pub(crate) struct Fingerprint {
 
 impl Fingerprint {
     pub fn of(record: &Record) -> Self {
-        let (number, bytes) = (record.number.clone(), record.data_bytes() as u64);
+        let number = record.number.clone();
+        let bytes = record.data_bytes() as u64;
         Fingerprint { digest: record.digest(), number, arrival_ms: record.arrival_ms, bytes }
     }
 }
@@ -57,7 +58,9 @@ pub(crate) struct Alignment {
 
 pub(crate) fn align(originals: &[Fingerprint], copies: &[Fingerprint]) -> Alignment {
     let mut is_copied = vec![false; originals.len().min(BATCH_RECORDS_MAX)];
-    let (mut common, mut matched, mut reach) = (0, 0, 0);
+    let mut common = 0;
+    let mut matched = 0;
+    let mut reach = 0;
     for copy in copies {
         let original = (common..is_copied.len()).find(|at| !is_copied[*at] && originals[*at].digest == copy.digest);
         let Some(at) = original else { break };

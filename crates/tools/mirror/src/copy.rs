@@ -3,7 +3,7 @@
 use crate::archive;
 use crate::metrics::count_gaps;
 use crate::mirror::{Mirror, Sink};
-use crate::reader::{Position, Reader};
+use crate::reader::{Page, Position, Reader};
 use crate::record::{Record, millis, rfc3339};
 use crate::retry::has_code;
 use crate::source::Pages;
@@ -18,7 +18,7 @@ use futures::{StreamExt, TryStreamExt};
 const IDLE_SAVE_MS: u64 = 60_000;
 /// A busy shard has caught up once it has copied a record that arrived this long after the start.
 const CAUGHT_UP_MARGIN_MS: u64 = 3000;
-/// No node is restored from a snapshot within a shorter pause between two records.
+/// Restoring a node from a snapshot takes at least this long, so a shorter pause between two records needs no check.
 const ROLLBACK_MS_MIN: u64 = 10_000;
 const RETENTION_HOURS_MIN: u64 = 1;
 const START_ANOTHER: &str =
@@ -26,75 +26,133 @@ const START_ANOTHER: &str =
 
 impl Mirror {
     /// Returns when the shard has ended, or the run needs no more of it.
+    ///
+    /// A run has one such task for each shard. The large futures in it are boxed, so that idle tasks stay small.
     pub(crate) async fn copy(&self, shard: &str) -> anyhow::Result<()> {
         let _running = self.running.acquire().await?;
         let mut progress = self.journal.borrow().state.progress[shard].clone();
-        if let Some((stream, last)) = self.last_of_node(&progress) {
-            Box::pin(check_rollback(stream, shard, last)).await?;
-            // If that record is missing although it is within the retention, the retention was lower for a while.
-            if last.arrival_s * 1000 > stream.horizon_ms() {
-                progress.retention_hours = progress.retention_hours.min(RETENTION_HOURS_MIN);
-            }
-        }
+        self.check_last_copied(shard, &mut progress).await?;
+
         let id = progress.twin.clone().unwrap_or_default();
         let mut twin = self.target().map(|target| Twin::new(self, target, shard, &id));
         if let Some(twin) = &mut twin {
             Box::pin(twin.recover(&mut progress)).await?;
         }
-        let mut pages = self.read(shard, &progress);
-        if let Pages::Stream(reader) = &mut pages {
-            reader.lane = &self.lane;
-            reader.consumer = self.consumer.as_deref();
-            reader.poll_interval = self.options.poll_interval;
-        }
-        let (until_ms, mut saved_ms) = (self.options.until.map(millis), 0);
+
+        let mut pages = self.follow(shard, &progress);
+        let mut saved_ms = 0;
         loop {
             let mut page = pages.next().await?;
-            self.check_trim(shard, &mut progress, page.trimmed_ms)?;
-            self.check_expiry(shard, &mut progress).await?;
-            if let Some(((stream, last), next)) = self.last_of_node(&progress).zip(page.records.first())
-                && next.arrival_ms > last.arrival_s * 1000 + ROLLBACK_MS_MIN
-            {
-                Box::pin(check_rollback(stream, shard, last)).await?;
-            }
-            let end = until_ms.and_then(|until| page.records.iter().position(|record| record.arrival_ms >= until));
-            page.records.truncate(end.unwrap_or(usize::MAX));
+            self.check_nothing_is_missed(shard, &mut progress, &page).await?;
+            let cut_ms = self.cut_at_until(&mut page);
+
             if let Some(twin) = &mut twin {
                 Box::pin(twin.write(&mut progress, &page.records)).await?;
             } else {
                 self.export(shard, &mut progress, &page.records).await?;
             }
-            let is_done = page.is_last && end.is_none();
-            let is_finished = match until_ms {
-                Some(until) => end.is_some() || page.covered_ms >= until,
-                None if self.options.follow => false,
-                None => page.is_tip || progress.covered_ms > self.started_ms.saturating_add(CAUGHT_UP_MARGIN_MS),
-            };
+
+            let has_ended = page.is_last && cut_ms.is_none();
+            let is_final = has_ended || cut_ms.is_some() || self.has_enough(&page, &progress);
             if self.source.stream().is_some() {
-                progress.covered_ms = progress.covered_ms.max(end.and(until_ms).unwrap_or(page.covered_ms));
+                progress.covered_ms = progress.covered_ms.max(cut_ms.unwrap_or(page.covered_ms));
             }
+
+            // The page's memory belongs to all shards, and the audit can take long.
             drop(page);
             if let Some(twin) = &mut twin {
-                Box::pin(twin.audit(&mut progress, is_done || is_finished)).await?;
+                Box::pin(twin.audit(&mut progress, is_final)).await?;
             }
-            if is_done || is_finished {
-                if let Some(archive) = self.source.archive() {
-                    let end_ms =
-                        archive.end_ms(shard).map(|end_ms| end.and(until_ms).map_or(end_ms, |until| until.min(end_ms)));
-                    progress.imported_ms = end_ms.map(|end_ms| end_ms.max(progress.imported_ms.unwrap_or(0)));
-                }
-                progress.done = is_done;
+
+            if is_final {
+                progress.done = has_ended;
+                self.note_imported(shard, &mut progress, cut_ms);
                 return self.save(shard, &progress);
-            } else if progress.covered_ms > saved_ms + IDLE_SAVE_MS {
-                saved_ms = progress.covered_ms;
-                self.save(shard, &progress)?;
-            } else if let Some(shown) = self.journal.borrow_mut().state.progress.get_mut(shard) {
-                shown.covered_ms = progress.covered_ms;
             }
+            self.publish_covered(shard, &progress, &mut saved_ms)?;
         }
     }
 
-    /// A restore from a backup that precedes a reshard opens shards again that the mirror no longer reads.
+    /// Before a copy from a node continues, this checks the source around the last copied record.
+    async fn check_last_copied(&self, shard: &str, progress: &mut CopyProgress) -> anyhow::Result<()> {
+        let Some((stream, last)) = self.last_of_node(progress) else { return Ok(()) };
+        Box::pin(check_rollback(stream, shard, last)).await?;
+
+        // That record is within today's retention, but a shorter one may have applied meanwhile. Assuming the shortest
+        // makes the next `check_expiry` look for the record.
+        if last.arrival_s * 1000 > stream.horizon_ms() {
+            progress.retention_hours = progress.retention_hours.min(RETENTION_HOURS_MIN);
+        }
+        Ok(())
+    }
+
+    /// Like [`Mirror::read`], with the run's memory budget, fan-out consumer and poll interval.
+    fn follow<'a>(&'a self, shard: &'a str, progress: &CopyProgress) -> Pages<'a> {
+        let mut pages = self.read(shard, progress);
+        if let Pages::Stream(reader) = &mut pages {
+            reader.lane = &self.lane;
+            reader.consumer = self.consumer.as_deref();
+            reader.poll_interval = self.options.poll_interval;
+        }
+        pages
+    }
+
+    /// Fails if a trim, an expiry or a rollback has taken records between `progress` and `page`, unless that is
+    /// allowed.
+    async fn check_nothing_is_missed(
+        &self,
+        shard: &str,
+        progress: &mut CopyProgress,
+        page: &Page<'_>,
+    ) -> anyhow::Result<()> {
+        self.check_trim(shard, progress, page.trimmed_ms)?;
+        self.check_expiry(shard, progress).await?;
+        if let Some(((stream, last), next)) = self.last_of_node(progress).zip(page.records.first())
+            && next.arrival_ms > last.arrival_s * 1000 + ROLLBACK_MS_MIN
+        {
+            Box::pin(check_rollback(stream, shard, last)).await?;
+        }
+        Ok(())
+    }
+
+    /// Removes the records from `--until` on. Returns that time if the page had any.
+    fn cut_at_until(&self, page: &mut Page<'_>) -> Option<u64> {
+        let until_ms = millis(self.options.until?);
+        let end = page.records.iter().position(|record| record.arrival_ms >= until_ms)?;
+        page.records.truncate(end);
+        Some(until_ms)
+    }
+
+    /// Whether the run needs no more of a shard after `page`, even if it stays open.
+    fn has_enough(&self, page: &Page<'_>, progress: &CopyProgress) -> bool {
+        match self.options.until {
+            Some(until) => page.covered_ms >= millis(until),
+            None if self.options.follow => false,
+            None => page.is_tip || progress.covered_ms > self.started_ms.saturating_add(CAUGHT_UP_MARGIN_MS),
+        }
+    }
+
+    /// Notes how far an import has got, so that the next one can check that its export continues there.
+    fn note_imported(&self, shard: &str, progress: &mut CopyProgress, cut_ms: Option<u64>) {
+        let Some(archive) = self.source.archive() else { return };
+        let end_ms = archive.end_ms(shard).map(|end_ms| cut_ms.map_or(end_ms, |cut_ms| cut_ms.min(end_ms)));
+        progress.imported_ms = end_ms.map(|end_ms| end_ms.max(progress.imported_ms.unwrap_or(0)));
+    }
+
+    /// Passes the time up to which the shard is copied to the status, and at [`IDLE_SAVE_MS`] also to the state file.
+    fn publish_covered(&self, shard: &str, progress: &CopyProgress, saved_ms: &mut u64) -> anyhow::Result<()> {
+        if progress.covered_ms > *saved_ms + IDLE_SAVE_MS {
+            *saved_ms = progress.covered_ms;
+            return self.save(shard, progress);
+        }
+        if let Some(shown) = self.journal.borrow_mut().state.progress.get_mut(shard) {
+            shown.covered_ms = progress.covered_ms;
+        }
+        Ok(())
+    }
+
+    /// Fails if a shard that the mirror has finished has new records. That happens if the source was restored from a
+    /// backup from before the reshard that closed it.
     pub(crate) async fn check_finished_shards(&self) -> anyhow::Result<()> {
         let Some(stream) = self.source.stream().filter(|stream| stream.endpoint.is_anabranch.get()) else {
             return Ok(());
@@ -180,7 +238,9 @@ impl Mirror {
         {
             return Ok(());
         }
-        let (from, until) = (rfc3339(progress.covered_ms), rfc3339(horizon_ms));
+
+        let from = rfc3339(progress.covered_ms);
+        let until = rfc3339(horizon_ms);
         ensure!(
             self.options.skip_expired,
             "any records that arrived between {from} and {until} have expired unread. To accept that gap and continue \
@@ -202,7 +262,8 @@ impl Mirror {
     }
 }
 
-/// A node on a disk snapshot issues its counters again, and a read after `last` passes those new records.
+/// Fails if a record that arrived after `last` has no higher counter. A node that was restored from a disk snapshot
+/// issues its counters again, and a read that continues after `last` would skip those records.
 async fn check_rollback(stream: &Stream, shard: &str, last: SequenceNumber) -> anyhow::Result<()> {
     let later = match Reader::new(stream, shard, Position::Time((last.arrival_s + 1) * 1000)).first().await {
         // That time is still in the future.

@@ -233,12 +233,14 @@ impl Endpoint {
         if let Some(id) = invocation {
             request.headers_mut().insert("amz-sdk-invocation-id", HeaderValue::try_from(id).expect("it is a hash"));
         }
+
         let sent = SystemTime::now();
         let progress = Progress::new(silence_max);
         let request = request.map(|body| progress.upload(&[body]));
         let response = progress.limit(self.http.send(request)).await.map_err(CallError::lost)?;
         let (head, body) = response.map_err(CallError::lost)?.into_parts();
         self.has_responded.set(true);
+
         if !head.status.is_success() {
             let mut error = CallError::of_response(head.status.as_u16(), &read_body(body, silence_max).await?);
             if self.awaits_permission(operation, &error) {
@@ -246,6 +248,7 @@ impl Endpoint {
             }
             return Err(error);
         }
+
         if !self.permitted.borrow().contains(operation) {
             self.permitted.borrow_mut().insert(operation.to_owned());
         }

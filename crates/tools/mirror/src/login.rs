@@ -106,6 +106,7 @@ impl Cache {
             Some(read) => read()?,
             None => Login { origin: KeyOrigin::Given(config.client.credentials.clone()), roles: Vec::new() },
         };
+
         let working = working.filter(|held| held.login == login);
         let fresh = working.filter(|held| held.key.renew_at.is_none_or(|at| SystemTime::now() < at));
         let key = match (&login.origin, fresh) {
@@ -116,6 +117,7 @@ impl Cache {
                 self.instance_key(&config.client.region).await.context("no instance credentials")?
             }
         };
+
         // An unchanged key keeps the sessions of its roles.
         if let Some(held) = working.filter(|held| held.key.credentials == key.credentials) {
             return Ok(Held { login, key, client: held.client.clone() });

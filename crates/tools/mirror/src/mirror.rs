@@ -7,7 +7,7 @@ use crate::retry::found;
 use crate::shortfalls::Shortfalls;
 use crate::source::{Source, consumer_arn};
 use crate::state::{self, CopyProgress, Entry, Header, Journal, State};
-use crate::stream::{Range, Shards, Stream};
+use crate::stream::{Identity, Range, Shards, Stream};
 use crate::take_over::TakeOver;
 use crate::{archive, metrics, target::Target};
 use anabranch_runtime::{OsRandom, Random};
@@ -101,7 +101,9 @@ impl Mirror {
         if let Destination::Directory(directory) = &destination {
             archive::prepare(directory, path)?;
         }
-        let (lock, saved) = (state::lock(path)?, State::load(path)?);
+        let lock = state::lock(path)?;
+        let saved = State::load(path)?;
+
         let is_new = saved.is_none();
         let mut state = saved.unwrap_or_else(|| State { header: new_header(&source, &options), ..State::default() });
         ensure!(
@@ -113,33 +115,21 @@ impl Mirror {
         if is_new {
             warn_of_expiry(&source, &state.header).await?;
         }
-        let (sink, identity) = match destination {
-            Destination::Directory(directory) => {
-                archive::check_state(&directory, &state)?;
-                (Sink::Directory(directory), None)
-            }
-            Destination::Stream(stream) => {
-                let target = Target::new(*stream, &state.header, path)?;
-                if is_new {
-                    let allows_foreign_records = options.allow_foreign_records;
-                    let take_over = TakeOver { source: &source, from_ms: state.header.from_ms, allows_foreign_records };
-                    target.prepare(&source, options.take_over.then_some(take_over)).await?;
-                }
-                let identity = found(target.stream.describe().await)?.map(|summary| summary.identity);
-                (Sink::Stream(Box::new(target)), identity)
-            }
-        };
+
+        let (sink, identity) = open_sink(destination, &source, &state, is_new, &options).await?;
         if is_new {
             state.header.target.clone_from(&identity);
             if let Some(from_ms) = state.header.from_ms {
                 tracing::info!("this copy begins at --from {}", rfc3339(from_ms));
             }
         }
+
         state.check_streams(path, &source.summary().identity, identity.as_ref())?;
         if let Some(archive) = source.archive().filter(|_| !is_new) {
             tracing::info!("checking that the export continues the earlier import");
             archive.check_continues(&mut state).await?;
         }
+
         let journal = RefCell::new(Journal::open(path, state)?);
         if let Sink::Stream(target) = &sink {
             target.claim(options.take_over).await?;
@@ -148,6 +138,7 @@ impl Mirror {
             Some((stream, name)) => Some(consumer_arn(stream, name).await?),
             None => None,
         };
+
         metrics::register();
         Ok(Rc::new(Mirror {
             started_ms: source.stream().map_or(u64::MAX, |stream| stream.endpoint.now_ms()),
@@ -169,9 +160,11 @@ impl Mirror {
     /// Copies until the work is done, and returns true, or until `stop` completes. It must run in a `LocalSet`.
     pub fn run<'a>(self: &'a Rc<Self>, stop: LocalBoxFuture<'a, ()>) -> LocalBoxFuture<'a, anyhow::Result<bool>> {
         Box::pin(async move {
+            // The counters exist from the start.
             self.count(&[]);
             self.compare_settings();
             self.compare_limits().await;
+
             let mut tasks = JoinSet::new();
             let mut result = tokio::select! {
                 result = self.schedule(&mut tasks) => result.map(|()| true),
@@ -179,16 +172,20 @@ impl Mirror {
                 () = self.watch_limits() => Ok(false),
                 () = stop => Ok(false),
             };
+
             if let Some(target) = self.target() {
                 target.drain().await;
-                // A re-created target explains any other error, and voids a success.
+                // If the target was deleted and created again, that is the cause of any other error, and a success is
+                // void.
                 if let Ok(Err(error)) = timeout(WATCH_INTERVAL, target.renew()).await {
                     result = Err(error);
                 }
             }
             tasks.shutdown().await;
+
             if let Sink::Directory(directory) = &self.sink {
-                let (journal, complete) = (self.journal.borrow(), matches!(result, Ok(true)));
+                let journal = self.journal.borrow();
+                let complete = matches!(result, Ok(true));
                 // The manifest must not list more than the state does after a power loss.
                 File::open(&self.options.state)?.sync_all()?;
                 let written = archive::write_manifest(directory, &journal.state, self.source.summary(), complete);
@@ -214,6 +211,7 @@ impl Mirror {
         }
     }
 
+    /// Starts a task for each shard once its parents are done and it has a twin. Returns when no work is left.
     async fn schedule(self: &Rc<Self>, tasks: &mut JoinSet<anyhow::Result<()>>) -> anyhow::Result<()> {
         Box::pin(self.check_finished_shards()).await?;
         let mut started = BTreeSet::new();
@@ -222,29 +220,25 @@ impl Mirror {
             let was_idle = tasks.is_empty();
             self.admit(self.source.shards().await?)?;
             let (missing, has_resharded) = self.assign_twins().await?;
-            for (id, progress) in &self.journal.borrow().state.progress {
-                if !progress.done && (progress.twin.is_some() || self.target().is_none()) && started.insert(id.clone())
-                {
-                    let (mirror, id) = (Rc::clone(self), id.clone());
-                    tasks.spawn_local(
-                        async move { mirror.copy(&id).await.with_context(|| format!("cannot copy {id}")) },
-                    );
-                }
-            }
+            self.start_tasks(tasks, &mut started);
+
             if was_idle && tasks.is_empty() && !has_resharded {
                 ensure!(missing == 0, "{missing} shards of the source overlap others that have not ended");
                 if !self.options.follow && !self.awaits_children() {
                     return Ok(());
                 }
             }
-            let mut ended = None;
-            if !has_resharded {
-                ended = timeout(WATCH_INTERVAL, tasks.join_next()).await.ok().flatten();
-                // Shards often end together, and listings are rate-limited.
-                sleep(Duration::from_millis(100)).await;
-            }
-            while let Some(result) = ended.take().or_else(|| tasks.try_join_next()) {
-                result??;
+            reap(tasks, !has_resharded).await?;
+        }
+    }
+
+    fn start_tasks(self: &Rc<Self>, tasks: &mut JoinSet<anyhow::Result<()>>, started: &mut BTreeSet<String>) {
+        for (id, progress) in &self.journal.borrow().state.progress {
+            let is_ready = !progress.done && (progress.twin.is_some() || self.target().is_none());
+            if is_ready && started.insert(id.clone()) {
+                let mirror = Rc::clone(self);
+                let id = id.clone();
+                tasks.spawn_local(async move { mirror.copy(&id).await.with_context(|| format!("cannot copy {id}")) });
             }
         }
     }
@@ -258,7 +252,8 @@ impl Mirror {
 
     /// Records new shards, and gives a progress to those whose known parents are done.
     fn admit(&self, listed: Shards) -> anyhow::Result<()> {
-        let (mut journal, retention_hours) = (self.journal.borrow_mut(), self.source.summary().retention_hours);
+        let mut journal = self.journal.borrow_mut();
+        let retention_hours = self.source.summary().retention_hours;
         for (id, shard) in listed {
             if !journal.state.shards.contains_key(&id) {
                 journal.append(Entry::Shard(id, shard))?;
@@ -271,10 +266,12 @@ impl Mirror {
         })
     }
 
-    /// Takes at most one reshard step. Returns the number of shards that still lack a twin, and whether it took one.
+    /// Gives each waiting shard the target's shard with its range. If one is missing, it takes one step of the reshard
+    /// that creates it. Returns the number of shards that still lack a twin, and whether it took a step.
     async fn assign_twins(&self) -> anyhow::Result<(usize, bool)> {
-        let (mut twins, mut waiting, mut wanted) = (Twins::new(), Vec::new(), Vec::<Range>::new());
         let Some(target) = self.target() else { return Ok((0, false)) };
+        let mut twins = Twins::new();
+        let mut waiting = Vec::new();
         for (id, progress) in &self.journal.borrow().state.progress {
             match &progress.twin {
                 Some(twin) => twins.extend([(twin.clone(), progress.done)]),
@@ -284,8 +281,11 @@ impl Mirror {
         if waiting.is_empty() {
             return Ok((0, false));
         }
+
         let shards = target.stream.list().await?;
-        let (audited, mut assigned) = (layout::ancestors(&shards, |id| twins.contains_key(id)), Vec::new());
+        let audited = layout::ancestors(&shards, |id| twins.contains_key(id));
+        let mut assigned = Vec::new();
+        let mut wanted: Vec<Range> = Vec::new();
         for (id, progress) in waiting {
             let range = self.journal.borrow().state.shards[&id].hash_keys;
             // After a gap in the lineage, a shard and its descendant can both be waiting.
@@ -299,11 +299,14 @@ impl Mirror {
                 wanted.push(range);
             }
         }
-        // A saved twin lets checkpoints pass its ancestors. One that is still being copied is audited by its own task.
+
+        // Once a twin is saved, translated checkpoints skip its ancestors, so those must first be checked for foreign
+        // records. An ancestor that is still being copied is checked by its own task.
         let mut closed = layout::ancestors(&shards, |id| twins.contains_key(id));
         closed.retain(|id| !audited.contains(id) && twins.get(*id) != Some(&false));
         self.audit_closed(target, closed).await?;
         assigned.iter().try_for_each(|(id, progress)| self.save(id, progress))?;
+
         let Some(step) = layout::plan(&shards, &twins, &wanted) else { return Ok((wanted.len(), false)) };
         target.reshard(step).await?;
         Ok((wanted.len(), true))
@@ -333,7 +336,8 @@ impl Mirror {
         let unfinished = all.clone().filter(|progress| !progress.done).map(|progress| progress.covered_ms);
         let covered_ms = unfinished.clone().min().or_else(|| all.clone().map(|progress| progress.covered_ms).max());
         let lag_ms = millis(self.source.now()).saturating_sub(covered_ms.unwrap_or(journal.state.header.promised_ms));
-        let (shards, lag) = (unfinished.count(), Duration::from_millis(lag_ms));
+        let shards = unfinished.count();
+        let lag = Duration::from_millis(lag_ms);
         metrics::lag_seconds().set(lag.as_secs_f64());
         metrics::shards().set(shards as f64);
         let total_records = all.map(|progress| progress.records).sum();
@@ -341,9 +345,50 @@ impl Mirror {
     }
 }
 
+/// Checks the destination, and creates the target stream of a new copy. Also returns that stream's identity.
+async fn open_sink(
+    destination: Destination,
+    source: &Source,
+    state: &State,
+    is_new: bool,
+    options: &Options,
+) -> anyhow::Result<(Sink, Option<Identity>)> {
+    let stream = match destination {
+        Destination::Directory(directory) => {
+            archive::check_state(&directory, state)?;
+            return Ok((Sink::Directory(directory), None));
+        }
+        Destination::Stream(stream) => stream,
+    };
+
+    let target = Target::new(*stream, &state.header, &options.state)?;
+    if is_new {
+        let allows_foreign_records = options.allow_foreign_records;
+        let take_over = TakeOver { source, from_ms: state.header.from_ms, allows_foreign_records };
+        target.prepare(source, options.take_over.then_some(take_over)).await?;
+    }
+    let identity = found(target.stream.describe().await)?.map(|summary| summary.identity);
+    Ok((Sink::Stream(Box::new(target)), identity))
+}
+
+/// Waits until a task ends, or for the next look at the streams. Fails with the error of a task that has ended.
+async fn reap(tasks: &mut JoinSet<anyhow::Result<()>>, may_wait: bool) -> anyhow::Result<()> {
+    let mut ended = None;
+    if may_wait {
+        ended = timeout(WATCH_INTERVAL, tasks.join_next()).await.ok().flatten();
+        // Shards often end together, and listings are rate-limited.
+        sleep(Duration::from_millis(100)).await;
+    }
+    while let Some(result) = ended.take().or_else(|| tasks.try_join_next()) {
+        result??;
+    }
+    Ok(())
+}
+
 fn new_header(source: &Source, options: &Options) -> Header {
     let from = options.from_text.clone().unwrap_or_else(|| "start".to_owned());
-    let (identity, from_ms) = (source.summary().identity, options.from.map(millis));
+    let identity = source.summary().identity;
+    let from_ms = options.from.map(millis);
     let oldest_ms = source.stream().map_or(0, |stream| stream.horizon_ms() + START_GRACE_MS);
     let promised_ms = oldest_ms.max(identity.created_ms).max(from_ms.unwrap_or(0));
     Header { id: format!("{:016x}", OsRandom.u64()), source: identity, target: None, from, from_ms, promised_ms }
@@ -360,6 +405,7 @@ async fn warn_of_expiry(source: &Source, header: &Header) -> anyhow::Result<()> 
             rfc3339(stream.horizon_ms())
         );
     }
+
     let shards = stream.list().await?;
     let reads = shards.keys().map(|id| Reader::new(stream, id, Position::resume(None, header.from_ms)).first());
     let mut oldest = futures::stream::iter(reads).buffer_unordered(16);

@@ -203,13 +203,21 @@ impl<'a> Reader<'a> {
                 Ok(page) => return Ok(page),
                 Err(error) => error,
             };
+
+            // Errors that a changed request can avoid count as throttling, which is retried without a limit.
             self.subscription = None;
             match error.code.as_str() {
-                "ExpiredIteratorException" => (self.iterator, error.kind) = (None, Kind::Throttled),
+                "ExpiredIteratorException" => {
+                    self.iterator = None;
+                    error.kind = Kind::Throttled;
+                }
                 // The previous subscription blocks a new one for five seconds.
                 IN_USE => error.kind = Kind::Throttled,
                 // Emulators do not limit the bytes of a response.
-                TOO_LARGE if self.limit > 1 => (self.limit, error.kind) = (1, Kind::Throttled),
+                TOO_LARGE if self.limit > 1 => {
+                    self.limit = 1;
+                    error.kind = Kind::Throttled;
+                }
                 NOT_FOUND => {
                     stream.describe().await?;
                     if stream.has_expired(self.shard) || stream.list().await.map(|_| stream.has_expired(self.shard))? {
@@ -333,7 +341,8 @@ impl<'a> Reader<'a> {
     }
 
     async fn poll(&mut self) -> Result<Fetched<'a>, CallError> {
-        let (stream, lane) = (self.stream, self.lane);
+        let stream = self.stream;
+        let lane = self.lane;
         let _call = lane.calls.acquire().await;
         // A response that waits for our memory holds the server's.
         drop(lane.reserve(1).await);
@@ -344,8 +353,8 @@ impl<'a> Reader<'a> {
             let response: Value = stream.endpoint.attempt("GetShardIterator", request.to_string().into(), None).await?;
             self.iterator = response["ShardIterator"].as_str().map(str::to_owned);
         }
-        let (request, read_ms) =
-            (json!({"ShardIterator": self.iterator, "Limit": self.limit}), stream.endpoint.now_ms());
+        let request = json!({"ShardIterator": self.iterator, "Limit": self.limit});
+        let read_ms = stream.endpoint.now_ms();
         let body = stream.endpoint.send("GetRecords", request.to_string().into(), None).await?.into_body();
         let mut memory = lane.reserve(body.length().map_or(usize::MAX, |bytes| bytes as usize)).await;
         let body = body.read(&stream.endpoint).await?;
@@ -354,7 +363,8 @@ impl<'a> Reader<'a> {
     }
 
     async fn receive(&mut self, consumer: &str) -> Result<Fetched<'a>, CallError> {
-        let (stream, lane) = (self.stream, self.lane);
+        let stream = self.stream;
+        let lane = self.lane;
         if let Some(subscription) = &mut self.subscription
             && let Some(event) = subscription.next(&stream.endpoint, lane).await?
         {
@@ -362,7 +372,8 @@ impl<'a> Reader<'a> {
         }
         let start = self.position.json("Type", "SequenceNumber");
         let request = json!({"ConsumerARN": consumer, "ShardId": self.shard, "StartingPosition": start});
-        let (call, read_ms) = (lane.calls.acquire().await, stream.endpoint.now_ms());
+        let call = lane.calls.acquire().await;
+        let read_ms = stream.endpoint.now_ms();
         let body = stream.endpoint.send("SubscribeToShard", request.to_string().into(), None).await?.into_body();
         drop(call);
         let event = self.subscription.insert(Subscription::new(body, read_ms)).next(&stream.endpoint, lane).await?;

@@ -115,10 +115,24 @@ impl<'a> Retry<'a> {
 
     /// Waits before the next attempt, or returns the error if there is none.
     pub async fn pause(&mut self, error: CallError) -> anyhow::Result<()> {
-        let (endpoint, operation, side) = (self.endpoint, self.operation, self.endpoint.config.side);
-        let urls = &endpoint.config.client.endpoints;
+        let config = &self.endpoint.config;
         self.failures += 1;
-        let is_final = match error.kind {
+        if self.is_final(&error) {
+            let hint = hint(self.endpoint, &error).map(|hint| format!(" ({hint})")).unwrap_or_default();
+            let urls = config.client.endpoints.join(",");
+            let context = format!("{} failed at the {} {urls}{hint}", self.operation, config.side);
+            return Err(anyhow::Error::new(error).context(context));
+        }
+
+        self.report(&error);
+        tokio::time::sleep(self.backoff.next_wait(&OsRandom).unwrap_or(PAUSES.longest)).await;
+        Ok(())
+    }
+
+    fn is_final(&mut self, error: &CallError) -> bool {
+        let endpoint = self.endpoint;
+        let urls = &endpoint.config.client.endpoints;
+        match error.kind {
             _ if error.is_final_at_start && !endpoint.has_succeeded.get() => self.failures >= urls.len(),
             Kind::Throttled => false,
             // An endpoint that has never responded is probably mistyped.
@@ -127,18 +141,21 @@ impl<'a> Retry<'a> {
                 self.failing_since.get_or_insert_with(Instant::now).elapsed() > endpoint.config.retry_time
             }
             Kind::Rejected => true,
-        };
-        if is_final {
-            let hint = hint(endpoint, &error).map(|hint| format!(" ({hint})")).unwrap_or_default();
-            let context = format!("{operation} failed at the {side} {}{hint}", urls.join(","));
-            return Err(anyhow::Error::new(error).context(context));
         }
+    }
+
+    /// Counts a retry, and logs it unless the endpoint has had a recent warning.
+    fn report(&self, error: &CallError) {
+        let endpoint = self.endpoint;
+        let operation = self.operation;
+        let side = endpoint.config.side;
         let reason = match error.kind {
             Kind::Throttled => "throttled",
             Kind::Blocked => "blocked",
             _ => "failed",
         };
         crate::metrics::retries(side, reason).increment(1);
+
         let is_notable = error.kind != Kind::Throttled || self.failures > 10;
         if is_notable && endpoint.warned.get().is_none_or(|at| at.elapsed() > WARNING_INTERVAL) {
             endpoint.warned.set(Some(Instant::now()));
@@ -150,8 +167,6 @@ impl<'a> Retry<'a> {
                 tracing::warn!(%error, "{operation} failed at the {side}; retrying");
             }
         }
-        tokio::time::sleep(self.backoff.next_wait(&OsRandom).unwrap_or(PAUSES.longest)).await;
-        Ok(())
     }
 }
 

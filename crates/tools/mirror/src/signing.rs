@@ -15,7 +15,9 @@ fn host(url: &Uri) -> &str {
 
 impl Endpoint {
     pub(crate) async fn signed(&self, operation: &str, body: Bytes) -> Result<Request<Bytes>, CallError> {
-        let ((id, secret, token), url, api) = (self.key().await?, self.url(), self.api);
+        let (id, secret, token) = self.key().await?;
+        let url = self.url();
+        let api = self.api;
         let signer = Signer::new(&id, secret.as_bytes(), &self.config.client.region, api.name, SystemTime::now());
         let target = format!("{}.{operation}", api.prefix);
         let mut headers = vec![("content-type", api.content_type), ("host", host(url)), ("x-amz-date", signer.date())];
@@ -40,6 +42,7 @@ impl Endpoint {
                 read_body(body, SILENCE_MAX).await.map_err(|error| error.to_string())?,
             ))
         };
+
         if let Err(error) = config.refresh(host(sts), send).await {
             return Err(CallError::new(
                 if error.is_retryable() { 500 } else { 400 },
@@ -47,6 +50,7 @@ impl Endpoint {
                 &error.to_string(),
             ));
         }
+
         // Emulators require a signature, but do not verify it.
         let anonymous = || ("anonymous".to_owned(), "anonymous".to_owned(), None);
         let (id, secret, token) =

@@ -165,7 +165,8 @@ impl State {
 /// Visits the entries, oldest first. Returns false if it stopped at a corrupt line, other than a torn last one.
 pub(crate) fn scan(path: &Path, mut visit: impl FnMut(Entry) -> io::Result<()>) -> anyhow::Result<bool> {
     let failed = || format!("cannot read the state file {}", path.display());
-    let (mut file, mut line) = (BufReader::new(File::open(path).with_context(failed)?), Vec::new());
+    let mut file = BufReader::new(File::open(path).with_context(failed)?);
+    let mut line = Vec::new();
     (&mut file).take(LINE_BYTES_MAX).read_until(b'\n', &mut line).with_context(failed)?;
     ensure!(line == MAGIC.as_bytes(), "{} is not a state file of this version; check --state", path.display());
     loop {
@@ -247,31 +248,39 @@ fn compact(path: &Path, state: &State) -> anyhow::Result<File> {
         for (id, shard) in &state.shards {
             out.write_all(&encode(&Entry::Shard(id.clone(), shard.clone())))?;
         }
-        let now_ms = state.progress.values().map(|progress| progress.covered_ms).max().unwrap_or(0);
-        let mut kept = BTreeMap::<String, (u64, u64)>::new();
-        let mut ended = BTreeSet::new();
         if path.exists() {
-            scan(path, |entry| {
-                let Entry::Progress(id, old) = &entry else { return Ok(()) };
-                let Some(newest) = state.progress.get(id) else { return Ok(()) };
-                let (bytes, written_ms) = kept.get(id).copied().unwrap_or_default();
-                let age_ms = now_ms.saturating_sub(old.written_ms);
-                let is_apart = old.bytes >= bytes + HISTORY_STEP_BYTES.max(newest.bytes.saturating_sub(old.bytes) / 16)
-                    || old.written_ms >= written_ms + HOUR_MS.max(age_ms / 16);
-                // A prefix of the file is a valid state only if a shard's end precedes the progress of its children.
-                let is_end = old.done && ended.insert(id.clone());
-                if is_end || (is_apart && age_ms < 2 * newest.retention_hours * HOUR_MS) {
-                    kept.insert(id.clone(), (old.bytes, old.written_ms));
-                    out.write_all(&encode(&entry))?;
-                }
-                Ok(())
-            })?;
+            copy_history(path, state, out)?;
         }
         for (id, progress) in &state.progress {
             out.write_all(&encode(&Entry::Progress(id.clone(), progress.clone())))?;
         }
         Ok(())
     })
+}
+
+/// Copies a sample of the old progress at `path` to `out`. The older the entries are, the further apart they may be.
+fn copy_history(path: &Path, state: &State, out: &mut dyn Write) -> anyhow::Result<()> {
+    let now_ms = state.progress.values().map(|progress| progress.covered_ms).max().unwrap_or(0);
+    // The bytes and the time of each shard's last kept entry.
+    let mut kept = BTreeMap::<String, (u64, u64)>::new();
+    let mut ended = BTreeSet::new();
+    scan(path, |entry| {
+        let Entry::Progress(id, old) = &entry else { return Ok(()) };
+        let Some(newest) = state.progress.get(id) else { return Ok(()) };
+        let (bytes, written_ms) = kept.get(id).copied().unwrap_or_default();
+        let age_ms = now_ms.saturating_sub(old.written_ms);
+        let is_apart = old.bytes >= bytes + HISTORY_STEP_BYTES.max(newest.bytes.saturating_sub(old.bytes) / 16)
+            || old.written_ms >= written_ms + HOUR_MS.max(age_ms / 16);
+
+        // A prefix of the file is a valid state only if a shard's end precedes the progress of its children.
+        let is_end = old.done && ended.insert(id.clone());
+        if is_end || (is_apart && age_ms < 2 * newest.retention_hours * HOUR_MS) {
+            kept.insert(id.clone(), (old.bytes, old.written_ms));
+            out.write_all(&encode(&entry))?;
+        }
+        Ok(())
+    })?;
+    Ok(())
 }
 
 #[cfg(test)]

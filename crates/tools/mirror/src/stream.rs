@@ -105,7 +105,8 @@ impl Stream {
 
     /// Fails if the stream was deleted or re-created since the first call.
     pub(crate) async fn describe(&self) -> anyhow::Result<Summary> {
-        let (side, known) = (self.endpoint.config.side, self.summary.borrow().identity.clone());
+        let side = self.endpoint.config.side;
+        let known = self.summary.borrow().identity.clone();
         let changed =
             || format!("the {side} stream {known} was deleted or re-created; start a new copy with a new state");
         let response = self.call("DescribeStreamSummary", json!({})).await;
@@ -129,7 +130,8 @@ impl Stream {
     }
 
     pub(crate) async fn list(&self) -> anyhow::Result<Shards> {
-        let (mut shards, mut request) = (Shards::new(), json!({"StreamName": self.name}));
+        let mut shards = Shards::new();
+        let mut request = json!({"StreamName": self.name});
         loop {
             let page = self.endpoint.call("ListShards", &request).await?;
             for json in page["Shards"].as_array().into_iter().flatten() {
@@ -162,7 +164,8 @@ impl Stream {
 }
 
 fn parse_shard(json: &Value) -> Option<(String, Shard)> {
-    let (text, keys) = (|value: &Value| value.as_str().map(str::to_owned), &json["HashKeyRange"]);
+    let text = |value: &Value| value.as_str().map(str::to_owned);
+    let keys = &json["HashKeyRange"];
     let shard = Shard {
         hash_keys: Range::try_from([text(&keys["StartingHashKey"])?, text(&keys["EndingHashKey"])?]).ok()?,
         parents: [&json["ParentShardId"], &json["AdjacentParentShardId"]].into_iter().filter_map(text).collect(),

@@ -50,6 +50,7 @@ impl TakeOver<'_> {
         let reads = futures::stream::iter(listed.keys())
             .map(|id| async move { anyhow::Ok((id, self.inspect(target, id, originals.get(id).copied()).await?)) });
         let contents: BTreeMap<_, _> = reads.buffer_unordered(SHARDS_AT_ONCE).try_collect().await?;
+
         let rejected = format!(
             "the target stream {} is not a copy of {}, and was left unchanged",
             target.name,
@@ -62,6 +63,7 @@ impl TakeOver<'_> {
             "{rejected}: it belongs to a mirror or an import of another source stream. Name a new stream with \
              --target-stream"
         );
+
         let is_related = has_copies || owner == Some(Owner::SameSource);
         match foreign {
             Some(id) if !self.allows_foreign_records => bail!(
@@ -80,6 +82,7 @@ impl TakeOver<'_> {
                 "{rejected}: it has other shards, and belongs to another mirror. Name a new stream with --target-stream"
             ),
         }
+
         if foreign.is_some() && !has_copies {
             tracing::warn!(
                 "the target has none of this run's first records, so an export or a period may be missing before them"

@@ -65,7 +65,8 @@ impl Target {
 
     /// Creates the stream of a new mirror, or checks that the existing one may be used.
     pub async fn prepare(&self, source: &Source, take_over: Option<TakeOver<'_>>) -> anyhow::Result<()> {
-        let (stream, wanted) = (&self.stream, source.summary());
+        let stream = &self.stream;
+        let wanted = source.summary();
         if let Some(existing) = found(stream.describe().await)? {
             ensure!(
                 existing.identity != wanted.identity,
@@ -79,20 +80,28 @@ impl Target {
                 self.check_empty().await?;
             }
         } else {
-            let mut request = json!({"ShardCount": initial_count(&source.shards().await?)});
-            if wanted.record_kib_max > 1024 {
-                request["MaxRecordSizeInKiB"] = json!(wanted.record_kib_max);
-            }
-            match stream.call("CreateStream", request).await {
-                Err(error) if !has_code(&error, IN_USE) => return Err(error),
-                _ => tracing::info!(stream = stream.name, "created the target stream"),
-            }
-            if self.wait_until_active().await?.retention_hours < wanted.retention_hours {
-                let request = json!({"RetentionPeriodHours": wanted.retention_hours});
-                stream.call("IncreaseStreamRetentionPeriod", request).await?;
-            }
+            self.create(source, &wanted).await?;
         }
         self.wait_until_active().await.map(drop)
+    }
+
+    /// Creates the stream with the source's first shards, record size and retention.
+    async fn create(&self, source: &Source, wanted: &Summary) -> anyhow::Result<()> {
+        let stream = &self.stream;
+        let mut request = json!({"ShardCount": initial_count(&source.shards().await?)});
+        if wanted.record_kib_max > 1024 {
+            request["MaxRecordSizeInKiB"] = json!(wanted.record_kib_max);
+        }
+        match stream.call("CreateStream", request).await {
+            Err(error) if !has_code(&error, IN_USE) => return Err(error),
+            _ => tracing::info!(stream = stream.name, "created the target stream"),
+        }
+
+        if self.wait_until_active().await?.retention_hours < wanted.retention_hours {
+            let request = json!({"RetentionPeriodHours": wanted.retention_hours});
+            stream.call("IncreaseStreamRetentionPeriod", request).await?;
+        }
+        Ok(())
     }
 
     async fn check_empty(&self) -> anyhow::Result<()> {
@@ -109,7 +118,8 @@ impl Target {
     }
 
     async fn describe(&self) -> anyhow::Result<Summary> {
-        let (summary, name) = (self.stream.describe().await?, &self.stream.name);
+        let summary = self.stream.describe().await?;
+        let name = &self.stream.name;
         ensure!(
             !summary.is_auto,
             "the target stream {name} has AUTO distribution, which ignores hash keys; use a provisioned stream"
@@ -270,6 +280,7 @@ impl Target {
             // Waiting here could delay a resend past the deduplication window.
             return Err(CallError::new(429, "not sent", "the target's owner must be checked first"));
         }
+
         let middle = format!(r#"","ExplicitHashKey":"{hash_key}","PartitionKey":"#);
         let bytes: usize = records.iter().map(|record| record.base64.len() + record.target_key().len() + 100).sum();
         let mut body = Vec::with_capacity(bytes + 200);
@@ -283,6 +294,7 @@ impl Target {
         }
         body.pop();
         body.extend_from_slice(b"]}");
+
         let response: PutResponse = self.stream.endpoint.attempt("PutRecords", body.into(), Some(invocation)).await?;
         if response.records.len() != records.len() {
             return Err(CallError::new(500, "invalid response", "it does not have one result per record"));

@@ -2,7 +2,7 @@
 
 mod audit;
 
-use crate::compare::{Fingerprint, Window, align};
+use crate::compare::{Alignment, Fingerprint, Window, align};
 use crate::mirror::Mirror;
 use crate::reader::Position;
 use crate::record::{BATCH_RECORDS_MAX, Record, order};
@@ -63,8 +63,8 @@ impl<'a> Twin<'a> {
 
     /// Advances `progress` over the records that an earlier run has copied, and completes that run's last batch.
     pub async fn recover(&mut self, progress: &mut CopyProgress) -> anyhow::Result<()> {
-        let (mirror, stream) = (self.mirror, &self.target.stream);
-        let _comparing = mirror.comparisons.acquire().await?;
+        let stream = &self.target.stream;
+        let _comparing = self.mirror.comparisons.acquire().await?;
         if let Some(number) =
             progress.target.as_ref().filter(|_| progress.written_ms > stream.horizon_ms() + SKEW_MS_MAX)
         {
@@ -74,12 +74,20 @@ impl<'a> Twin<'a> {
                  again, move the state file away and add --take-over"
             );
         }
+
         self.audit_copies(progress).await?;
         self.skip_copied(progress).await?;
+        self.complete_pending(progress).await
+    }
+
+    /// Reads the batch that an earlier run had begun to write, and writes it again.
+    async fn complete_pending(&mut self, progress: &mut CopyProgress) -> anyhow::Result<()> {
+        let mirror = self.mirror;
         let Some(pending) = progress.pending else { return Ok(()) };
         // The batch may span pages, so it is held outside their budget.
         let _resuming = mirror.resumptions.acquire().await?;
-        let (mut pages, mut batch) = (mirror.read(self.shard, progress), Vec::new());
+        let mut pages = mirror.read(self.shard, progress);
+        let mut batch = Vec::new();
         while batch.len() < pending.records {
             let page = pages.next().await?;
             mirror.check_trim(self.shard, progress, page.trimmed_ms)?;
@@ -88,6 +96,7 @@ impl<'a> Twin<'a> {
                 break;
             }
         }
+
         mirror.check_expiry(self.shard, progress).await?;
         if batch.len() == pending.records {
             self.write_batch(progress, &batch).await?;
@@ -96,42 +105,31 @@ impl<'a> Twin<'a> {
         Ok(())
     }
 
+    /// Compares the source and the twin by content, from `progress` on, and advances it over the records that both
+    /// have.
     async fn skip_copied(&mut self, progress: &mut CopyProgress) -> anyhow::Result<()> {
-        let (mut originals, mut copies) = (Window::new(self.mirror.read(self.shard, progress)), self.tail(progress));
+        let mut originals = Window::new(self.mirror.read(self.shard, progress));
+        let mut copies = self.tail(progress);
+        // How many records of each side are compared at once. It doubles while they decide nothing.
         let mut count = 1;
         loop {
             copies.fill(count, |_| true).await?;
             let Some(first) = copies.records.first() else { return Ok(()) };
             originals.fill(count, |_| true).await?;
             self.mirror.check_expiry(self.shard, progress).await?;
+
             // The copy of an expired record must not pass for that of a later, equal one.
             let is_older = progress.source.is_none()
                 && originals.records.first().is_some_and(|next| first.arrival_ms + SKEW_MS_MAX < next.arrival_ms);
             let found = align(if is_older { &[] } else { &originals.records[..] }, &copies.records);
             let is_partial = progress.pending.is_some_and(|pending| found.common < pending.records);
+
             if found.common > 0 && !is_partial {
-                let (original, copy) = (&originals.records[found.common - 1], &copies.records[found.common - 1]);
-                advance(progress, (&original.number, original.arrival_ms), (&copy.number, copy.arrival_ms));
-                progress.records += found.common as u64;
-                progress.bytes += originals.records.drain(..found.common).map(|record| record.bytes).sum::<u64>();
-                copies.records.drain(..found.common);
+                pass_common(progress, &mut originals, &mut copies, found.common);
                 self.mirror.save(self.shard, progress)?;
                 count = 1;
             } else if found.matched == copies.records.len() && found.matched < count {
-                // The twin ends with a part of a batch. A node stores only prefixes, so gaps need a search.
-                let records = found.is_copied.iter().rposition(|is_copied| *is_copied).map_or(0, |at| at + 1);
-                if found.common < found.matched {
-                    let is_first = progress.source.is_none() && progress.pending.is_none();
-                    ensure!(!(is_first && self.target.stream.endpoint.is_anabranch.get()), OTHER_START);
-                    progress.pending = Some(Pending { records, since_ms: 0 });
-                } else if let Some(pending) = &mut progress.pending
-                    && copies.records.windows(2).any(|pair| pair[0].arrival_ms != pair[1].arrival_ms)
-                {
-                    // Several calls stored these copies. If the state is old, the later ones had other invocation ids,
-                    // and a resend would repeat their records. An earlier time causes a search instead.
-                    pending.since_ms = pending.since_ms.saturating_sub(2 * RESEND_MS);
-                }
-                return Ok(());
+                return self.note_partial_batch(progress, &found, &copies.records);
             } else if count <= BATCH_RECORDS_MAX {
                 // Read ahead only as far as needed: 500 of the largest records are 5 GiB.
                 count *= 2;
@@ -144,6 +142,30 @@ impl<'a> Twin<'a> {
                 }
             }
         }
+    }
+
+    /// Handles a twin that ends with `copies`, which are a part of a batch. It decides whether the rest of that batch
+    /// is resent, or whether the twin is first searched for it.
+    fn note_partial_batch(
+        &self,
+        progress: &mut CopyProgress,
+        found: &Alignment,
+        copies: &[Fingerprint],
+    ) -> anyhow::Result<()> {
+        if found.common < found.matched {
+            // The part has holes, so it needs a search. A node stores only prefixes: there, it means another start.
+            let is_first = progress.source.is_none() && progress.pending.is_none();
+            ensure!(!(is_first && self.target.stream.endpoint.is_anabranch.get()), OTHER_START);
+            let records = found.is_copied.iter().rposition(|is_copied| *is_copied).map_or(0, |at| at + 1);
+            progress.pending = Some(Pending { records, since_ms: 0 });
+        } else if let Some(pending) = &mut progress.pending
+            && copies.windows(2).any(|pair| pair[0].arrival_ms != pair[1].arrival_ms)
+        {
+            // Several calls stored these copies. If the state is old, the later ones had other invocation ids, and a
+            // resend would repeat their records. An earlier time causes a search instead.
+            pending.since_ms = pending.since_ms.saturating_sub(2 * RESEND_MS);
+        }
+        Ok(())
     }
 
     /// Passes over a record that is no new copy. Fails unless it is a duplicate, or foreign records are allowed.
@@ -175,6 +197,7 @@ impl<'a> Twin<'a> {
             self.search(progress, &[]).await?;
             self.checked = Instant::now();
         }
+
         while !records.is_empty() {
             let mut bytes = 0;
             let fitting = records.iter().take(BATCH_RECORDS_MAX).take_while(|record| {
@@ -189,7 +212,8 @@ impl<'a> Twin<'a> {
 
     /// Reads the twin's tail to learn which records of `batch` it has.
     async fn search(&mut self, progress: &mut CopyProgress, batch: &[Record]) -> anyhow::Result<Stored> {
-        let (originals, mut copies) = (batch.iter().map(Fingerprint::of).collect::<Vec<_>>(), self.tail(progress));
+        let originals = batch.iter().map(Fingerprint::of).collect::<Vec<_>>();
+        let mut copies = self.tail(progress);
         loop {
             copies.fill(batch.len() + 1, |_| true).await?;
             let found = align(&originals, &copies.records);
@@ -203,44 +227,15 @@ impl<'a> Twin<'a> {
 
     /// Stores a prefix of `batch`, and returns its length. If `progress` has a pending batch, this must be it.
     async fn write_batch(&mut self, progress: &mut CopyProgress, batch: &[Record]) -> anyhow::Result<usize> {
-        let target = self.target;
-        // A node keeps the order of a call's records, and recognises a resent call.
-        let is_node = target.stream.endpoint.is_anabranch.get();
-        target.admit(batch).await?;
-        let mut in_doubt = progress.pending.is_some();
+        self.target.admit(batch).await?;
+
+        // The batch is saved before it is sent, so that the next run knows that a put may be in flight.
+        let in_doubt = progress.pending.is_some();
         let since_ms =
             progress.pending.get_or_insert(Pending { records: batch.len(), since_ms: self.now_ms() }).since_ms;
         self.mirror.save(self.shard, progress)?;
-        let nothing = || Stored { records: vec![false; batch.len()], first: String::new(), last: String::new() };
-        let (mut stored, mut retry) = (nothing(), Retry::new(&target.stream.endpoint, "PutRecords"));
-        let count = loop {
-            target.wait_for_lease().await;
-            if in_doubt && is_node && self.now_ms().abs_diff(since_ms) < RESEND_MS {
-                stored = nothing();
-            } else if in_doubt {
-                tokio::time::sleep(SETTLE_TIME).await;
-                stored = self.search(progress, batch).await?;
-                self.resent = batch.iter().map(Record::digest).collect();
-                in_doubt = false;
-            }
-            let prefix = stored.records.iter().take_while(|is_stored| **is_stored).count();
-            if prefix > 0 && !stored.records[prefix..].contains(&true) {
-                break prefix;
-            }
-            let call = next_call(batch, &stored.records, is_node);
-            let Some(error) = self.put(batch, &call, &mut stored).await? else {
-                in_doubt = false;
-                continue;
-            };
-            if error.code.contains("ThroughputExceeded") {
-                self.mirror.note_throttling(batch[0].arrival_ms);
-            }
-            in_doubt |= error.kind == Kind::Unknown;
-            if !is_node && call.iter().any(|at| stored.records[*at]) {
-                retry = Retry::new(&target.stream.endpoint, "PutRecords");
-            }
-            retry.pause(error).await?;
-        };
+        let (count, stored) = self.store_prefix(progress, batch, since_ms, in_doubt).await?;
+
         let last = &batch[count - 1];
         self.mark_unaudited(progress);
         advance(progress, (&last.number, last.arrival_ms), (&stored.last, since_ms));
@@ -249,6 +244,56 @@ impl<'a> Twin<'a> {
         self.mirror.save(self.shard, progress)?;
         self.audit_batch(progress, &stored, count as u64).await?;
         Ok(count)
+    }
+
+    /// Puts records until the twin has a prefix of `batch`, and nothing after it. Returns the length of that prefix.
+    ///
+    /// The batch was first sent at `since_ms`. `in_doubt` is set while a put of it has an unknown outcome.
+    async fn store_prefix(
+        &mut self,
+        progress: &mut CopyProgress,
+        batch: &[Record],
+        since_ms: u64,
+        mut in_doubt: bool,
+    ) -> anyhow::Result<(usize, Stored)> {
+        let target = self.target;
+        // A node keeps the order of a call's records, and recognises a resent call.
+        let is_node = target.stream.endpoint.is_anabranch.get();
+        let mut stored = Stored::nothing(batch.len());
+        let mut retry = Retry::new(&target.stream.endpoint, "PutRecords");
+        loop {
+            target.wait_for_lease().await;
+            if in_doubt && is_node && self.now_ms().abs_diff(since_ms) < RESEND_MS {
+                // The node recognises only the same call, so all of it is sent again.
+                stored = Stored::nothing(batch.len());
+            } else if in_doubt {
+                tokio::time::sleep(SETTLE_TIME).await;
+                stored = self.search(progress, batch).await?;
+                self.resent = batch.iter().map(Record::digest).collect();
+                in_doubt = false;
+            }
+
+            let prefix = stored.records.iter().take_while(|is_stored| **is_stored).count();
+            if prefix > 0 && !stored.records[prefix..].contains(&true) {
+                return Ok((prefix, stored));
+            }
+
+            let call = next_call(batch, &stored.records, is_node);
+            let Some(error) = self.put(batch, &call, &mut stored).await? else {
+                in_doubt = false;
+                continue;
+            };
+
+            if error.code.contains("ThroughputExceeded") {
+                self.mirror.note_throttling(batch[0].arrival_ms);
+            }
+            in_doubt |= error.kind == Kind::Unknown;
+            // A call that has stored some records is progress, so its pauses start short again.
+            if !is_node && call.iter().any(|at| stored.records[*at]) {
+                retry = Retry::new(&target.stream.endpoint, "PutRecords");
+            }
+            retry.pause(error).await?;
+        }
     }
 
     /// Sends the records at the positions `call`. Returns the gravest error among them.
@@ -262,28 +307,25 @@ impl<'a> Twin<'a> {
         };
         let open = self.target.stream.shards.borrow().get(self.id).filter(|twin| twin.ending.is_none()).cloned();
         let hash_key = open.with_context(closed)?.hash_keys.0;
+
         let records: Vec<&Record> = call.iter().map(|at| &batch[*at]).collect();
         let invocation = sha256_hex(format!("{} {} {}", self.mirror.id(), self.shard, records[0].number).as_bytes());
         let results = match self.target.put(&records, hash_key, &invocation[..32]).await {
             Ok(results) => results,
             Err(error) => return Ok(Some(error)),
         };
+
         let mut failure: Option<CallError> = None;
         for (at, result) in call.iter().zip(results) {
             if let (Some(number), None) = (result.sequence_number, &result.error_code) {
                 ensure!(result.shard_id.as_deref() == Some(self.id), closed());
-                stored.records[*at] = true;
-                if *at == 0 {
-                    stored.first.clone_from(&number);
-                }
-                if order(&number, &stored.last).is_gt() {
-                    stored.last = number;
-                }
+                stored.add(*at, number);
             } else if failure
                 .as_ref()
                 .is_none_or(|known| known.kind == Kind::Throttled && Some(&known.code) != result.error_code.as_ref())
             {
-                let (code, message) = (result.error_code.unwrap_or_default(), result.error_message.unwrap_or_default());
+                let code = result.error_code.unwrap_or_default();
+                let message = result.error_message.unwrap_or_default();
                 failure = Some(CallError::new(500, &code, &message));
             }
         }
@@ -297,6 +339,33 @@ struct Stored {
     /// The number of the first record's copy, if a put has returned it.
     first: String,
     last: String,
+}
+
+impl Stored {
+    fn nothing(count: usize) -> Self {
+        Stored { records: vec![false; count], first: String::new(), last: String::new() }
+    }
+
+    /// Notes that the copy of the record at `at` has the sequence number `number`.
+    fn add(&mut self, at: usize, number: String) {
+        self.records[at] = true;
+        if at == 0 {
+            self.first.clone_from(&number);
+        }
+        if order(&number, &self.last).is_gt() {
+            self.last = number;
+        }
+    }
+}
+
+/// Moves `progress` past the first `count` records of both windows, which are equal.
+fn pass_common(progress: &mut CopyProgress, originals: &mut Window<'_>, copies: &mut Window<'_>, count: usize) {
+    let original = &originals.records[count - 1];
+    let copy = &copies.records[count - 1];
+    advance(progress, (&original.number, original.arrival_ms), (&copy.number, copy.arrival_ms));
+    progress.records += count as u64;
+    progress.bytes += originals.records.drain(..count).map(|record| record.bytes).sum::<u64>();
+    copies.records.drain(..count);
 }
 
 fn tail_start(progress: &CopyProgress) -> Position {
@@ -315,8 +384,10 @@ fn foreign(shard: &str, number: &str) -> String {
 fn advance(progress: &mut CopyProgress, original: (&str, u64), copy: (&str, u64)) {
     progress.source = Some(original.0.to_owned());
     progress.covered_ms = progress.covered_ms.max(original.1);
-    (progress.target, progress.written_ms) = (Some(copy.0.to_owned()), copy.1);
-    (progress.pending, progress.ignored) = (None, None);
+    progress.target = Some(copy.0.to_owned());
+    progress.written_ms = copy.1;
+    progress.pending = None;
+    progress.ignored = None;
 }
 
 /// The positions of the records to send together. AWS may store any subset of a call in any order, so a call has one

@@ -69,6 +69,7 @@ impl Archive {
         for (id, first) in state.ready() {
             state.progress.insert(id, CopyProgress { retention_hours, ..first });
         }
+
         let start_ms = self.start_ms();
         let mut gaps = Vec::new();
         let mut is_unsure = false;
@@ -77,6 +78,7 @@ impl Archive {
             if (is_listed && self.overlaps(id, progress, state.header.from_ms).await?) || progress.done {
                 continue;
             }
+
             let covered_ms = progress.covered_ms.max(progress.imported_ms.unwrap_or(0));
             match start_ms {
                 Some(start_ms) if start_ms <= covered_ms => {}
@@ -84,12 +86,18 @@ impl Archive {
                 _ => is_unsure = true,
             }
             progress.imported_ms = progress.imported_ms.max(start_ms);
+
             // An export lacks the shards that had expired, but has their descendants.
             let mut newer = self.manifest.shards.range(id.clone()..);
             progress.done =
                 !is_listed && newer.any(|(_, file)| file.shard.hash_keys.overlaps(state.shards[id].hash_keys));
         }
-        if let Some((from_ms, until_ms)) = gaps.iter().min().zip(start_ms) {
+        self.report_gaps(&gaps, is_unsure)
+    }
+
+    /// `gaps` has the start of each shard's missing period. They all end where this export begins.
+    fn report_gaps(&self, gaps: &[u64], is_unsure: bool) -> anyhow::Result<()> {
+        if let Some((from_ms, until_ms)) = gaps.iter().min().zip(self.start_ms()) {
             let period = period(*from_ms, until_ms);
             ensure!(
                 self.allows_gaps,
@@ -112,6 +120,7 @@ impl Archive {
         let is_passed = |record: &&Record| {
             progress.done || progress.source.as_ref().is_some_and(|last| order(&record.number, last).is_le())
         };
+
         let mut reader = self.read(id, Position::resume(None, from_ms));
         let mut count = 0;
         let mut last = None;
@@ -125,6 +134,7 @@ impl Archive {
                 break;
             }
         }
+
         let is_aligned = last == progress.source || self.corrupt.get(id).is_some_and(|salvage| salvage.lost > 0);
         ensure!(
             count == 0 || (is_aligned && count <= progress.records),

@@ -48,6 +48,7 @@ pub(super) fn write_members(file: &File, shard: &str, records: Vec<Record>) -> a
             serde_json::to_writer(&mut text, &line)?;
             text.push(b'\n');
         }
+
         let mut member = GzEncoder::new(file, Compression::new(2));
         member.write_all(&text)?;
         member.finish()?;
@@ -65,6 +66,7 @@ pub(super) fn intact_parts(path: &Path, length: u64) -> io::Result<Parts> {
         file => BufReader::new(file?),
     };
     let length = length.min(file.get_ref().metadata()?.len());
+
     let mut at = 0;
     while at < length {
         let may_start = file.fill_buf()?.iter().zip(MEMBER_START).all(|(byte, expected)| *byte == expected);
@@ -73,6 +75,7 @@ pub(super) fn intact_parts(path: &Path, length: u64) -> io::Result<Parts> {
             at += 1;
             continue;
         }
+
         let decoded = io::copy(&mut GzDecoder::new((&mut file).take(length - at)), &mut io::sink());
         match decoded {
             Ok(_) => {

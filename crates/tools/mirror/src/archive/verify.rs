@@ -106,6 +106,7 @@ impl Check<'_> {
         if let Some(length) = path.metadata().ok().map(|file| file.len()).filter(|length| *length != listed.bytes) {
             cause += &format!("; if you edited the file, update its records and bytes ({length}) in {MANIFEST}");
         }
+
         let parts = intact_parts(path, listed.bytes)?;
         let mut gaps = Vec::new();
         let mut after_ms = None;
@@ -122,6 +123,7 @@ impl Check<'_> {
         if parts.back().is_none_or(|last| last.end < listed.bytes) {
             gaps.push((after_ms, listed.until_ms.map(|until_ms| until_ms.saturating_add(1))));
         }
+
         let intact_ms = gaps.first().and_then(|(from_ms, _)| *from_ms);
         let gaps: Vec<String> = gaps.into_iter().take(LOGGED_GAPS_MAX).map(range_options).collect();
         let lost = listed.records.checked_sub(intact).with_context(|| miscount(intact))?;

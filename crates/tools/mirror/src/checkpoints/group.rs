@@ -58,23 +58,29 @@ pub(super) async fn write(
     mut checkpoints: Checkpoints,
     overwrite: bool,
 ) -> anyhow::Result<()> {
-    let ((client, existing), group) = (stopped(stream, name).await?, group_ref(&stream.name, name));
+    let (client, existing) = stopped(stream, name).await?;
+    let group = group_ref(&stream.name, name);
     if existing.is_some() {
         ensure!(overwrite, "the target already has the group {name}; add --overwrite to replace its checkpoints");
         let request = DeleteConsumerGroupRequest { group: group.clone() };
         client.call(request, |c, request| async move { c.groups().delete_consumer_group(request).await }).await?;
     }
+
     // Each shard's unread records can delay the next grant briefly.
     let wait = GRANT_WAIT_MAX + Duration::from_secs(checkpoints.len() as u64);
     checkpoints.retain(|_, checkpoint| *checkpoint != Checkpoint::Start);
     let mut config = ConsumerConfig::new(stream.name.as_str(), name);
-    (config.checkpoint_interval, config.shard_buffer_bytes) = (None, 1);
-    let (mut worker, mut held) = (Consumer::join(&client, config).await?, Vec::new());
+    config.checkpoint_interval = None;
+    config.shard_buffer_bytes = 1;
+    let mut worker = Consumer::join(&client, config).await?;
+    let mut held = Vec::new();
+
     let unfinished = "the group is incomplete; stop its workers, and run the command again with --overwrite";
     while !checkpoints.is_empty() {
         let granted = tokio::time::timeout(wait, worker.next_lease()).await.context(unfinished)??;
         let lease = Lease { group: group.clone(), shard_id: granted.shard_id().to_owned(), epoch: granted.epoch() };
         held.push(granted);
+
         let (position, release) = match checkpoints.remove(&lease.shard_id) {
             Some(Checkpoint::Record(sequence_number, sub_sequence_number)) => {
                 (Some(RecordPosition { sequence_number, sub_sequence_number }), Release::Unspecified)
@@ -88,6 +94,7 @@ pub(super) async fn write(
             .await
             .context(unfinished)?;
     }
+
     drop(held);
     if let Err(error) = worker.shutdown(GRANT_WAIT_MAX).await {
         tracing::warn!(%error, "could not leave the group; its workers take over when the leases expire");

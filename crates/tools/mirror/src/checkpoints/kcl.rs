@@ -86,7 +86,8 @@ impl<'a> Table<'a> {
     }
 
     async fn check_stopped(&self, leases: &[Lease]) -> anyhow::Result<()> {
-        let (name, side) = (self.name, self.endpoint.config.side);
+        let name = self.name;
+        let side = self.endpoint.config.side;
         if leases.iter().any(|lease| lease.owner.is_some()) {
             tracing::info!("watching the {side}'s leases for {RENEWAL_WAIT:?}, to check that no worker renews them");
             tokio::time::sleep(RENEWAL_WAIT).await;
@@ -96,8 +97,11 @@ impl<'a> Table<'a> {
     }
 
     pub async fn read(&self) -> anyhow::Result<(Checkpoints, Vec<Lease>)> {
-        let (mut leases, name, created) = (self.scan().await?, self.name, epoch(self.stream));
+        let mut leases = self.scan().await?;
+        let name = self.name;
+        let created = epoch(self.stream);
         self.check_stopped(&leases).await?;
+
         let is_current = |lease: &Lease| lease.stream().is_some_and(|stream| stream.epoch == created);
         if leases.iter().any(is_current) {
             leases.retain(is_current);
@@ -107,6 +111,7 @@ impl<'a> Table<'a> {
             leases.iter().all(|lease| lease.identifier() == first.identifier()),
             "the table {name} has leases of several streams of this name; delete the obsolete ones"
         );
+
         let checkpoints = leases.iter().map(|lease| {
             let part = lease.sub_sequence_number.unwrap_or(0);
             let checkpoint = match lease.checkpoint.as_str() {
@@ -179,9 +184,11 @@ impl<'a> Table<'a> {
                 let children = shards.iter().filter(|(_, child)| child.parents.contains(id));
                 lease.children = children.map(|(child, _)| child.clone()).collect();
             }
+
             let written = self.call("PutItem", json!({"Item": item_out(&lease)})).await;
             written.context("the table is incomplete; run the command again with --overwrite")?;
         }
+
         if let Some(identifier) = identifier {
             tracing::info!(identifier, "the application must use this stream identifier on the target");
         }

@@ -38,7 +38,30 @@ pub(super) async fn all(
 ) -> anyhow::Result<(Checkpoints, Vec<MovedCheckpoint>)> {
     let mut lineage = state.shards.clone();
     lineage.extend(source.shards.borrow().clone());
-    // Consumers forget a finished shard once its children have started.
+    add_finished_parents(&mut checkpoints, &lineage);
+    let anchors = &find_anchors(path, state, &checkpoints)?;
+
+    let checkpoints = &checkpoints;
+    let listed = &target.shards.borrow().clone();
+    let twins = state.twins();
+    let audited = &ancestors(listed, |id| twins.contains_key(id));
+    let none = &CopyProgress::default();
+    let results = futures::stream::iter(lineage.keys()).map(|shard| async move {
+        let checkpoint = checkpoints.get(shard).unwrap_or(&Checkpoint::Start);
+        let newest = state.progress.get(shard).unwrap_or(none);
+        let anchor = anchors.get(shard).unwrap_or(none);
+        let may_end = newest.twin.as_ref().is_some_and(|twin| audited.contains(twin) || !listed.contains_key(twin));
+        let translation =
+            Translation { source, target, shard, checkpoint, newest, anchor, may_end, from_ms: state.header.from_ms };
+        translation.run().await.with_context(|| format!("cannot translate the checkpoint of {shard}"))
+    });
+
+    let results: Vec<_> = results.buffered(SHARDS_AT_ONCE).try_collect().await?;
+    Ok(results.into_iter().flatten().map(|(at, moved)| ((moved.target_shard_id.clone(), at), moved)).unzip())
+}
+
+/// Consumers forget a finished shard once its children have started, so its checkpoint is implied.
+fn add_finished_parents(checkpoints: &mut Checkpoints, lineage: &Shards) {
     for (id, shard) in lineage.iter().rev() {
         if checkpoints.contains_key(id) {
             for parent in &shard.parents {
@@ -46,6 +69,15 @@ pub(super) async fn all(
             }
         }
     }
+}
+
+/// The *anchor* of each shard: its last saved progress that is audited and not after its checkpoint. It pairs an
+/// original with its copy, so the comparison of both streams can start there.
+fn find_anchors(
+    path: &Path,
+    state: &State,
+    checkpoints: &Checkpoints,
+) -> anyhow::Result<BTreeMap<String, CopyProgress>> {
     let mut anchors = BTreeMap::new();
     scan(path, |entry| {
         if let Entry::Progress(id, old) = entry
@@ -58,24 +90,13 @@ pub(super) async fn all(
         }
         Ok(())
     })?;
-    let (listed, twins) = (&target.shards.borrow().clone(), state.twins());
-    let audited = &ancestors(listed, |id| twins.contains_key(id));
-    let (checkpoints, anchors, none) = (&checkpoints, &anchors, &CopyProgress::default());
-    let results = futures::stream::iter(lineage.keys()).map(|shard| async move {
-        let checkpoint = checkpoints.get(shard).unwrap_or(&Checkpoint::Start);
-        let (newest, anchor) = (state.progress.get(shard).unwrap_or(none), anchors.get(shard).unwrap_or(none));
-        let may_end = newest.twin.as_ref().is_some_and(|twin| audited.contains(twin) || !listed.contains_key(twin));
-        let translation =
-            Translation { source, target, shard, checkpoint, newest, anchor, may_end, from_ms: state.header.from_ms };
-        translation.run().await.with_context(|| format!("cannot translate the checkpoint of {shard}"))
-    });
-    let results: Vec<_> = results.buffered(SHARDS_AT_ONCE).try_collect().await?;
-    Ok(results.into_iter().flatten().map(|(at, moved)| ((moved.target_shard_id.clone(), at), moved)).unzip())
+    Ok(anchors)
 }
 
 /// Gives every shard of the target a checkpoint. The ancestors of twins that are no twins themselves are empty.
 pub(super) fn complete(shards: &Shards, mut twins: Checkpoints) -> Checkpoints {
-    let (ancestors, mut all) = (ancestors(shards, |id| twins.contains_key(id)), Checkpoints::new());
+    let ancestors = ancestors(shards, |id| twins.contains_key(id));
+    let mut all = Checkpoints::new();
     for (id, shard) in shards {
         let may_start = shard.parents.iter().all(|parent| all.get(parent).is_none_or(|at| *at == Checkpoint::End));
         let own = twins.remove(id).or(ancestors.contains(id).then_some(Checkpoint::End));
@@ -110,6 +131,7 @@ impl Translation<'_> {
                 rfc3339(from_ms)
             );
         }
+
         let Some(twin) = &self.newest.twin else {
             ensure!(!matches!(self.checkpoint, Checkpoint::Record(..) | Checkpoint::End), BEHIND);
             return Ok(None);
@@ -121,6 +143,7 @@ impl Translation<'_> {
         } else {
             self.locate(twin, next_ms).await?
         };
+
         let moved = MovedCheckpoint {
             source_shard_id: self.shard.to_owned(),
             source_checkpoint: self.checkpoint.text().to_owned(),
@@ -152,7 +175,8 @@ impl Translation<'_> {
 
     /// Compares both shards from the anchor to the checkpoint.
     async fn locate(&self, twin: &str, next_ms: Option<u64>) -> anyhow::Result<(Checkpoint, bool)> {
-        let (mut original, mut copy) = (self.anchor.source.clone(), self.anchor.target.clone());
+        let mut original = self.anchor.source.clone();
+        let mut copy = self.anchor.target.clone();
         let horizon_ms = self.target.horizon_ms();
         let written_ms = self.anchor.written_ms.max(self.target.summary.borrow().identity.created_ms);
         if written_ms < horizon_ms {
@@ -164,6 +188,7 @@ impl Translation<'_> {
             );
             return Ok((Checkpoint::Start, false));
         }
+
         let start = Position::resume(original.as_ref(), self.from_ms);
         let mut originals = Window::new(Pages::of_stream(self.source, self.shard, start));
         let mut copies = Window::new(Pages::of_stream(self.target, twin, Position::resume(copy.as_ref(), None)));
@@ -179,8 +204,9 @@ impl Translation<'_> {
             original = originals.records.drain(..common).next_back().map(|record| record.number);
             copy = copies.records.drain(..common).next_back().map(|record| record.number);
         }
+
         ensure!(originals.records.is_empty() || !copies.records.is_empty(), BEHIND);
-        // An aggregate never changes its place, so a checkpoint inside one ends both prefixes.
+        // An aggregate is copied whole and in its place, so a position inside it is valid in its copy too.
         Ok(match self.checkpoint {
             Checkpoint::Record(number, part) if Some(number) == original.as_ref() => (after(copy, *part), true),
             Checkpoint::Record(..) => (after(copy, None), false),

@@ -36,6 +36,7 @@ impl<'a> Subscription<'a> {
             if endpoint.now_ms() > waiting_ms + FRESH_AFTER_MS {
                 self.read_ms = waiting_ms;
             }
+
             let length = number(&self.message[..4]);
             if length > RESPONSE_BYTES_MAX {
                 return Err(corrupt());
@@ -44,6 +45,7 @@ impl<'a> Subscription<'a> {
                 self.memory = Some(lane.reserve(length).await);
             }
             self.fill(endpoint, length).await?;
+
             let message = Bytes::from(std::mem::take(&mut self.message));
             let memory = self.memory.take();
             match decode(&message).ok_or_else(corrupt)? {

@@ -44,7 +44,8 @@ impl Twin<'_> {
     /// Call it before `progress` advances over a batch.
     pub(super) fn mark_unaudited(&self, progress: &mut CopyProgress) {
         if progress.unaudited.is_none() && !self.mirror.options.allow_foreign_records {
-            let (source, target) = (progress.source.clone(), progress.ignored.clone().or(progress.target.clone()));
+            let source = progress.source.clone();
+            let target = progress.ignored.clone().or(progress.target.clone());
             progress.unaudited = Some(Unaudited { source, target, records: progress.records, bytes: progress.bytes });
         }
     }
@@ -98,7 +99,8 @@ impl Twin<'_> {
     }
 
     fn mark_audited(&mut self, progress: &mut CopyProgress) -> anyhow::Result<()> {
-        (progress.unaudited, self.audited) = (None, Instant::now());
+        progress.unaudited = None;
+        self.audited = Instant::now();
         self.mirror.save(self.shard, progress)
     }
 
@@ -114,7 +116,8 @@ impl Twin<'_> {
 
     /// Compares by content up to a pair of numbers, because duplicates and expiry also change the count.
     async fn find_foreign(&mut self, start: &Unaudited, original: &str, copy: &str) -> anyhow::Result<()> {
-        let (mirror, target) = (self.mirror, self.target);
+        let mirror = self.mirror;
+        let target = self.target;
         let earlier = CopyProgress { source: start.source.clone(), ..CopyProgress::default() };
         let mut originals = Window::new(mirror.read(self.shard, &earlier));
         originals.fill(usize::MAX, |record| order(&record.number, original).is_le()).await?;
