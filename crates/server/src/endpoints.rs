@@ -67,8 +67,15 @@ impl Endpoints {
             text
         };
         let metrics = RenderCache::new(Arc::new(render), Arc::clone(&clock), Duration::ZERO);
-        let (status, operations, backups) = Default::default();
-        Endpoints { health, clock, metrics, more_metrics, status, operations, backups }
+        Endpoints {
+            health,
+            clock,
+            metrics,
+            more_metrics,
+            status: Arc::default(),
+            operations: Arc::default(),
+            backups: Arc::default(),
+        }
     }
 
     /// Appends the output of `render` to `/metrics`. Later calls are ignored.

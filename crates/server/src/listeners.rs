@@ -75,7 +75,8 @@ impl Bound {
 
     /// The URL at which a browser on this machine finds the web console.
     pub fn console_url(&self) -> String {
-        let (address, path) = (self.plain, anabranch_console::ROOT);
+        let address = self.plain;
+        let path = anabranch_console::ROOT;
         if address.ip().is_unspecified() {
             return format!("http://localhost:{}{path}", address.port());
         }

@@ -29,7 +29,8 @@ impl CloudWatchService {
 
     /// Sets `operation` as soon as it is known, so that errors are counted under it.
     async fn serve(&self, call: &Call<'_>, operation: &mut OperationInfo) -> Result<Reply, Fault> {
-        let (backend, protocol) = (&**self.backend.get()?, protocol(call.head));
+        let backend = &**self.backend.get()?;
+        let protocol = protocol(call.head);
         let (request, _charge) = protocol.read(call)?;
         let input = Input::new(&request);
         let action = match Protocol::named_by(call.head) {

@@ -83,7 +83,9 @@ impl Protocol {
     }
 
     pub fn failure(self, request_id: RequestId, fault: &Fault) -> Reply {
-        let (code, party, message) = (fault.code, fault.party(), fault.message.as_str().into());
+        let code = fault.code;
+        let party = fault.party();
+        let message = fault.message.as_str().into();
         let response = if let Protocol::Query(_) = self {
             let error = Value::map([("Type", party.into()), ("Code", code.into()), ("Message", message)]);
             Value::map([("Error", error), ("RequestId", id(request_id))])

@@ -33,7 +33,8 @@ impl StsService {
 
     fn serve(&self, call: &Call<'_>) -> Result<Reply, Fault> {
         let (request, _charge) = PROTOCOL.read(call)?;
-        let (input, context) = (Input::new(&request), &call.context);
+        let input = Input::new(&request);
+        let context = &call.context;
         let action = input.get("Action").text()?;
         let Some(name) = ACTIONS.into_iter().find(|name| *name == action) else {
             return Err(Fault::unknown_action(&format!("sts:{action}"), &ACTIONS.join(", ")));

@@ -58,7 +58,9 @@ impl ConsoleService {
     }
 
     async fn serve(&self, call: &Call<'_>) -> Result<Bytes, ApiError> {
-        let (backend, context, body) = (&**self.backend.get()?, &call.context, &call.body);
+        let backend = &**self.backend.get()?;
+        let context = &call.context;
+        let body = &call.body;
         Ok(match self.operation(call.head).name {
             "Console.CheckAccess" => encode(access::check(backend, context, parse(body)?).await?),
             "Console.DeleteGroup" => encode(applications::delete(backend, context, parse(body)?).await?),

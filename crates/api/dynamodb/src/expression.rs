@@ -56,7 +56,8 @@ impl Expressions<'_> {
         parse: impl FnOnce(&mut Params, &mut Expressions<'_>) -> Result<T>,
     ) -> Result<T> {
         let present = |names: &[&'static str]| Vec::from_iter(names.iter().copied().filter(|name| params.has(name)));
-        let (legacy, modern) = (present(&LEGACY_PARAMETERS), present(&EXPRESSION_PARAMETERS));
+        let legacy = present(&LEGACY_PARAMETERS);
+        let modern = present(&EXPRESSION_PARAMETERS);
         // DynamoDB's one exception, on which object mappers rely.
         let may_mix = legacy == ["KeyConditions"] && !params.has("KeyConditionExpression");
         if !legacy.is_empty() && !modern.is_empty() && !may_mix {
@@ -167,7 +168,8 @@ fn check_disjoint<'a>(paths: impl Iterator<Item = &'a Path>) -> Result<()> {
 /// Converts a condition to the restricted form that selects keys.
 pub(crate) fn key_conditions(condition: Condition) -> Result<Vec<(String, KeyCondition)>> {
     use Operand::{Path, Value};
-    let (mut pending, mut keys) = (vec![condition], BTreeMap::new());
+    let mut pending = vec![condition];
+    let mut keys = BTreeMap::new();
     while let Some(condition) = pending.pop() {
         let (path, key) = match condition {
             Condition::And(all) => {

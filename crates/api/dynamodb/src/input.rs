@@ -91,7 +91,9 @@ impl Params {
 
 /// Counts the objects, arrays and commas outside of strings.
 pub(crate) fn count_nodes(body: &[u8]) -> usize {
-    let (mut nodes, mut in_string, mut escaped) = (0, false, false);
+    let mut nodes = 0;
+    let mut in_string = false;
+    let mut escaped = false;
     for byte in body {
         match byte {
             _ if escaped => escaped = false,
@@ -194,7 +196,8 @@ impl<T: FromJson> FromJson for Vec<T> {
 impl<T: FromJson + Ord> FromJson for BTreeSet<T> {
     fn from_json(json: Json, name: &str) -> Result<Self> {
         let list = Vec::<T>::from_json(json, name)?;
-        let (length, set) = (list.len(), BTreeSet::from_iter(list));
+        let length = list.len();
+        let set = BTreeSet::from_iter(list);
         match length {
             0 => Err(invalid_parameter!("{name} may not be empty")),
             _ if length != set.len() => Err(invalid_parameter!("Input collection {name} contains duplicates")),

@@ -75,7 +75,8 @@ fn per_attribute<T>(params: &mut Params, name: &str, parse: fn(&mut Params, Path
 }
 
 fn expectation(params: &mut Params, path: Path) -> Result<Condition> {
-    let (exists, value) = (params.optional::<bool>("Exists")?, params.optional::<Value>("Value")?);
+    let exists = params.optional::<bool>("Exists")?;
+    let value = params.optional::<Value>("Value")?;
     let list = params.optional::<Vec<Value>>("AttributeValueList")?;
     let problem = match (params.choice("ComparisonOperator", &OPERATORS)?, exists, value, list) {
         (_, _, Some(_), Some(_)) => "Value and AttributeValueList cannot be used together",
@@ -101,7 +102,8 @@ fn compare(path: Path, operator: &str, values: Vec<Value>) -> Result<Condition> 
         let found = value.value_type();
         return Err(invalid_parameter!("ComparisonOperator {operator} is not valid for {found} AttributeValue type"));
     }
-    let (subject, exists) = (Operand::Path(path.clone()), Condition::Exists(path));
+    let subject = Operand::Path(path.clone());
+    let exists = Condition::Exists(path);
     let not = |condition| Condition::Not(Box::new(condition));
     let operands: Vec<_> = values.into_iter().map(Operand::Value).collect();
     let condition = match (operator, operands.as_slice()) {

@@ -26,7 +26,8 @@ pub(crate) struct Reservation {
 
 impl ReadMemory {
     pub fn new() -> Self {
-        let (all, filtered) = (MemoryBudget::new(BYTES_MAX), MemoryBudget::new(SHARE_BYTES));
+        let all = MemoryBudget::new(BYTES_MAX);
+        let filtered = MemoryBudget::new(SHARE_BYTES);
         ReadMemory { all, filtered, tables: Mutex::default() }
     }
 

@@ -156,7 +156,9 @@ fn status(error: &Error) -> StatusCode {
 }
 
 fn error_reply(error: Error) -> Reply {
-    let (status, code, json) = (status(&error), error.code, error.into_json());
+    let status = status(&error);
+    let code = error.code;
+    let json = error.into_json();
     let checksum = crc32fast::hash(&json);
     Reply::error(status, code, CONTENT_TYPE, json.into()).with_header(CRC32, checksum.into())
 }

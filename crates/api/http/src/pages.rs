@@ -55,7 +55,8 @@ impl Pages {
         };
         let mut response = buffered(StatusCode::OK, media_type(name), body.clone());
         if head.headers.get(IF_NONE_MATCH) == Some(etag) {
-            (*response.status_mut(), *response.body_mut()) = (StatusCode::NOT_MODIFIED, Bytes::new());
+            *response.status_mut() = StatusCode::NOT_MODIFIED;
+            *response.body_mut() = Bytes::new();
             response.headers_mut().remove(CONTENT_LENGTH);
         }
         response.headers_mut().extend([

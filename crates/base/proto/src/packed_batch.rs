@@ -28,12 +28,15 @@ pub fn pack(batch: &mut ProduceBatch) {
     let mut out = Vec::with_capacity(entries.map(|it| FRAMING_BYTES + it.partition_key.len() + it.data.len()).sum());
     let is_next = |at: u64, record: &ProduceRecord| first.checked_add(at) == Some(record.number);
     if (0..).zip(&batch.records).all(|(at, record)| is_next(at, record) && write(record, &mut out).is_some()) {
-        (batch.first_number, batch.packed_records, batch.records) = (first, out.into(), Vec::new());
+        batch.first_number = first;
+        batch.packed_records = out.into();
+        batch.records = Vec::new();
     }
 }
 
 fn write(record: &ProduceRecord, out: &mut Vec<u8>) -> Option<()> {
-    let (entry, flags) = (record.entry.as_ref()?, out.len());
+    let entry = record.entry.as_ref()?;
+    let flags = out.len();
     out.push(0);
     if let Some(text) = &entry.explicit_hash_key {
         out[flags] |= EXPLICIT_HASH_KEY;

@@ -23,7 +23,8 @@ impl Signer {
     pub fn new(access_key: &str, secret: &[u8], region: &str, service: &str, now: SystemTime) -> Self {
         let date = humantime::format_rfc3339_seconds(now.max(UNIX_EPOCH)).to_string().replace(['-', ':'], "");
         let day = &date[..8];
-        let (scope, key) = (format!("{day}/{region}/{service}/aws4_request"), derive_key(secret, day, region, service));
+        let scope = format!("{day}/{region}/{service}/aws4_request");
+        let key = derive_key(secret, day, region, service);
         Signer { access_key: access_key.to_owned(), date, scope, key }
     }
 

@@ -178,7 +178,8 @@ impl<S> Filter<S> for RateLimit {
 
 /// Returns the hash of the event's subject, and its fields as text.
 fn describe(event: &Event<'_>) -> (u64, String) {
-    let (mut subject, mut text) = (DefaultHasher::new(), String::new());
+    let mut subject = DefaultHasher::new();
+    let mut text = String::new();
     let is_audit = event.metadata().target() == fields::AUDIT_TARGET;
     let subject_fields: &[&str] = if is_audit { &AUDIT_SUBJECT_FIELDS } else { &SUBJECT_FIELDS };
     event.record(&mut |field: &Field, value: &dyn fmt::Debug| {

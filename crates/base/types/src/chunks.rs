@@ -110,7 +110,8 @@ impl ChunkList {
     /// # Errors
     /// [`InvalidChunk`] if the list is empty, does not follow the layout, or has a partition key that is not UTF-8.
     pub fn parse(bytes: Bytes) -> Result<Self, InvalidChunk> {
-        let (mut rest, mut summary) = (&bytes[..], None);
+        let mut rest = &bytes[..];
+        let mut summary = None;
         while !rest.is_empty() {
             summary = Some(CheckedChunk::read(&mut rest)?.summary().after(summary));
         }
@@ -169,7 +170,8 @@ impl ChunkList {
     }
 
     fn unpack_expanded(self) -> impl Iterator<Item = RecordOut> {
-        let (mut rest, mut records) = (&self.bytes[..], Vec::with_capacity(self.summary.records));
+        let mut rest = &self.bytes[..];
+        let mut records = Vec::with_capacity(self.summary.records);
         while !rest.is_empty() {
             let unpacked = Chunk::read(&mut rest).and_then(|(mut chunk, _)| {
                 chunk.split_while(|&RecordRef { counter, arrival, partition_key, data }| {

@@ -35,7 +35,8 @@ impl ShardId {
 impl fmt::Display for ShardId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Formatted manually for speed, because a put response has a shard id for each record.
-        let (mut text, mut rest) = (*b"shardId-000000000000", self.0);
+        let mut text = *b"shardId-000000000000";
+        let mut rest = self.0;
         for digit in text[8..].iter_mut().rev() {
             *digit = b'0' + (rest % 10) as u8;
             rest /= 10;

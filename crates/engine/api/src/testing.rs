@@ -185,7 +185,8 @@ impl FakeKinesis {
 fn attached<S>(kind: AttachmentKind, settings: S) -> Attached<S> {
     let stream = StreamArn::parse("arn:aws:kinesis:eu-west-1:000000000042:stream/orders").expect("an ARN");
     let arn = AttachmentArn { region: stream.region.clone(), account: stream.account, kind, id: AttachmentId(7) };
-    let (name, created) = (ConsumerName::new("jobs").expect("a name"), Timestamp::from_millis(1_742_000_000_045));
+    let name = ConsumerName::new("jobs").expect("a name");
+    let created = Timestamp::from_millis(1_742_000_000_045);
     Attached { name, arn, created, stream, stream_created: created, settings }
 }
 

@@ -169,7 +169,8 @@ impl Kms for KeyFile {
         key: &'a KmsKeyId,
         stream: StreamUid,
     ) -> BoxFuture<'a, Result<WrappedKey, KmsError>> {
-        let (name, random) = (key.clone(), Arc::clone(&self.random));
+        let name = key.clone();
+        let random = Arc::clone(&self.random);
         Box::pin(self.with_keys(move |keys| match keys {
             Ok(keys) => keys.generate_data_key(&name, stream, &*random),
             Err(error) => Err(KmsError::NotFound { key: name, reason: error.to_string() }),
@@ -181,7 +182,8 @@ impl Kms for KeyFile {
         wrapped: &'a WrappedKey,
         stream: StreamUid,
     ) -> BoxFuture<'a, Result<DataKey, KmsError>> {
-        let (own, path) = (wrapped.clone(), self.path.clone());
+        let own = wrapped.clone();
+        let path = self.path.clone();
         Box::pin(self.with_keys(move |keys| match keys {
             Ok(keys) => keys.unwrap_data_key(&own, stream),
             // An existing file that is unreadable or invalid may be fixed shortly, so the error is retryable.

@@ -43,7 +43,8 @@ pub struct Delivery {
 impl Delivery {
     /// Runs until the tasks of `env` stop. Returns a function that renders the metrics of channels as Prometheus text.
     pub fn start(self) -> impl Fn() -> String + Send + Sync {
-        let (delivery, metrics) = (Arc::new(self), Arc::new(Mutex::new(String::new())));
+        let delivery = Arc::new(self);
+        let metrics = Arc::new(Mutex::new(String::new()));
         delivery.spawn("channel_monitor", monitor::run(Arc::clone(&delivery), Arc::clone(&metrics)));
         delivery.spawn("channels", Arc::clone(&delivery).start_workers());
         // The last measurement would otherwise stay on a node that keeps running.
@@ -54,7 +55,8 @@ impl Delivery {
     /// A worker ends by itself when its channel is deleted.
     async fn start_workers(self: Arc<Self>) {
         let slots = Arc::new(slots::Slots::new());
-        let (view, mut started) = (self.gateway.view(), BTreeSet::new());
+        let view = self.gateway.view();
+        let mut started = BTreeSet::new();
         loop {
             let map = Arc::clone(&view.load().map);
             let current = channels(&map);

@@ -62,7 +62,8 @@ async fn remove_deleted(delivery: &Delivery) -> Result<usize, ApiError> {
 
 /// `expiring` has the channels whose current loss is logged.
 async fn measure(delivery: &Delivery, expiring: &mut BTreeSet<ChannelKey>) -> Vec<(ChannelHandle, ChannelDelivery)> {
-    let (gateway, mut measured) = (&delivery.gateway, Vec::new());
+    let gateway = &delivery.gateway;
+    let mut measured = Vec::new();
     let map = Arc::clone(&gateway.view().load().map);
     expiring.retain(|key| gateway.channel(&map, *key).is_some());
     for key in channels(&map) {
@@ -126,7 +127,8 @@ fn render(measured: &[(ChannelHandle, ChannelDelivery)]) -> String {
         text += &format!("# HELP {name} {help}\n# TYPE {name} {kind}\n");
         for (channel, status) in measured {
             // Neither name can contain a character that a label would have to escape.
-            let (stream, channel) = (&channel.map.stream.name, &channel.definition.name);
+            let stream = &channel.map.stream.name;
+            let channel = &channel.definition.name;
             text += &format!("{name}{{stream=\"{stream}\",channel=\"{channel}\"}} {}\n", value(status));
         }
     }

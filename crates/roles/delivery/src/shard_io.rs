@@ -232,7 +232,10 @@ fn folder_of(key: &str) -> &str {
 /// Logs and measures what a committed change has added to the totals.
 pub(crate) fn report(channel: &ChannelHandle, shard: ShardId, added: Totals) {
     if let Some((from, until)) = added.expired {
-        let (name, from, until, counted) = (&channel.definition.name, utc(from), utc(until), added.expired_records);
+        let name = &channel.definition.name;
+        let from = utc(from);
+        let until = utc(until);
+        let counted = added.expired_records;
         tracing::error!(channel = %name, %shard, from, until, counted, "records of this period may have expired undelivered or become corrupt or undecryptable");
         channel.record(&[(Metric::DeliveryExpiredRecords, counted)]);
     }

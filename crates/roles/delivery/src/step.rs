@@ -62,7 +62,8 @@ impl<I: Io> Step<'_, I> {
     }
 
     async fn begin(&mut self) -> Result<bool, Stop> {
-        let (cursor, tip) = (self.cursor, self.io.probe(self.cursor.next).await?);
+        let cursor = self.cursor;
+        let tip = self.io.probe(self.cursor.next).await?;
         if tip.newest.is_none_or(|newest| newest < cursor.next) {
             // A shard forgets its newest record when that expires.
             let expiry = if tip.newest.is_none() { cursor.expiry(tip.visible_from) } else { Totals::default() };
@@ -130,7 +131,8 @@ impl<I: Io> Step<'_, I> {
 
     /// Reads from the cursor up to `until`, and returns how far it got. Only a range that is not logged can end earlier.
     async fn read(&self, until: Counter) -> Result<(Batch, Counter), Stop> {
-        let (mut batch, mut next) = (Batch::new(self.layout), self.cursor.next);
+        let mut batch = Batch::new(self.layout);
+        let mut next = self.cursor.next;
         let may_end = self.cursor.stage == Stage::Reading;
         let invalid_parts_max = if self.is_costly { u64::MAX } else { INVALID_PARTS_MAX };
         while next < until {
@@ -157,7 +159,8 @@ impl<I: Io> Step<'_, I> {
                 Ok((batch, None))
             };
             let (pushed, end) = blocking(push).await.map_err(|error| Stop::Read(error.to_string()))??;
-            (batch, next) = (pushed, end.unwrap_or(after).min(until));
+            batch = pushed;
+            next = end.unwrap_or(after).min(until);
             if end.is_some() {
                 break;
             }
@@ -189,7 +192,8 @@ impl<I: Io> Step<'_, I> {
                 self.put(object, range, bodies[nth].clone()).await?;
             }
         }
-        let ([records, dead_letters], [bytes, _]) = (range.counts, sizes);
+        let [records, dead_letters] = range.counts;
+        let [bytes, _] = sizes;
         let added = Totals { records, bytes, objects: records.min(1), dead_letters, ..Totals::default() };
         self.swap(Cursor { next: range.next, since: range.since, stage: Stage::Reading, ..self.cursor }, added).await
     }

@@ -67,8 +67,10 @@ impl Directory {
             (None, Some((user, policies))) => ("sts:AssumeRole", user, policies, context.principal.session.as_deref()),
             (None, None) => return Err(AssumeError::Denied("The caller no longer exists.".to_owned())),
         };
-        let (path, origin) = (format!("role/{}", claims.role), context.principal.origin);
-        let (session_name, external_id) = (request.session_name, request.external_id);
+        let path = format!("role/{}", claims.role);
+        let origin = context.principal.origin;
+        let session_name = request.session_name;
+        let external_id = request.external_id;
         let call = Request {
             action,
             resource: Resource::Named { account, path: &path },
@@ -95,9 +97,11 @@ impl Directory {
         if let Some(parent) = parent {
             // Otherwise a stolen session could renew itself without end.
             claims.expires = claims.expires.min(parent.expires);
-            (claims.subject, claims.provider) = (parent.subject.clone(), parent.provider.clone());
+            claims.subject = parent.subject.clone();
+            claims.provider = parent.provider.clone();
         } else {
-            (claims.subject, claims.provider) = (user.to_owned(), web.as_ref().map(|web| web.provider.clone()));
+            claims.subject = user.to_owned();
+            claims.provider = web.as_ref().map(|web| web.provider.clone());
         }
         let source = match (parent, &context.principal.key) {
             (Some(parent), _) => self.sources.get(&parent.source).copied().unwrap_or(parent.source),

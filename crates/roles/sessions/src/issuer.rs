@@ -95,7 +95,8 @@ impl Issuer {
             return !had_failed;
         }
         let loaded = key_source::load(&self.config, &self.reader).await.and_then(|json| KeySet::parse(&json));
-        let (issuer, has_failed) = (self.config.issuer.as_str(), loaded.is_err());
+        let issuer = self.config.issuer.as_str();
+        let has_failed = loaded.is_err();
         match loaded {
             Ok(keys) => {
                 let previous = self.keys.swap(Some(Arc::new(keys)));

@@ -43,7 +43,8 @@ pub(crate) fn verify(token: &str, issuers: &[Issuer], now: Timestamp) -> Result<
     let parts = without_bom(token).trim().rsplit_once('.').filter(|_| token.len() <= TOKEN_BYTES_MAX);
     let (message, tag) = parts.ok_or(InvalidToken(MALFORMED))?;
     let (header, payload) = message.split_once('.').ok_or(InvalidToken(MALFORMED))?;
-    let (header, payload) = (parse::<Header>(header)?, parse::<Payload>(payload)?);
+    let header = parse::<Header>(header)?;
+    let payload = parse::<Payload>(payload)?;
     if header.crit.is_some() {
         return Err(InvalidToken("critical headers are not supported"));
     }

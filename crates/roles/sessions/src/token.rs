@@ -46,7 +46,8 @@ impl Claims {
         if request.external_id.is_some_and(|id| id.len() > EXTERNAL_ID_BYTES_MAX) {
             return invalid(&format!("ExternalId must have at most {EXTERNAL_ID_BYTES_MAX} bytes."));
         }
-        let (name, policy) = (request.session_name.to_owned(), request.policy.map(str::to_owned));
+        let name = request.session_name.to_owned();
+        let policy = request.policy.map(str::to_owned);
         Ok((account, Claims { role: role.to_owned(), name, policy, issued: request.now, ..Claims::default() }))
     }
 

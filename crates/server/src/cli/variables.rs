@@ -31,7 +31,8 @@ pub fn unused_variables(running: &str, environment: &Environment) -> Option<Stri
     let mut known = BTreeSet::from([SECRET_VARIABLE.to_owned(), PARENT_VARIABLE.to_owned()]);
     known.extend(anabranch_cli::S3_KEY_VARIABLES.map(str::to_owned));
     known.extend(["ANABRANCH_TLS_SERVER_NAME".to_owned()]);
-    let (cli, of_keys) = (Cli::command(), server_variables());
+    let cli = Cli::command();
+    let of_keys = server_variables();
     let other = if running == "server" { "dev" } else { "server" };
     let mut commands: Vec<_> = cli.get_subcommands().filter(|command| command.get_name() != other).collect();
     while let Some(command) = commands.pop() {

@@ -121,7 +121,8 @@ impl NodeConfig {
         if nodes.len() > STATIC_NODES_MAX {
             return violation("cluster.nodes", STATIC_NODES_MAX, "must have at most 64 entries");
         }
-        let (mut ids, mut peers) = (BTreeSet::new(), BTreeSet::new());
+        let mut ids = BTreeSet::new();
+        let mut peers = BTreeSet::new();
         for (element, node) in nodes.iter().enumerate() {
             if node.id.0 == 0 || !ids.insert(node.id) {
                 return violation("cluster.nodes.id", element, "must be unique and at least 1");

@@ -69,7 +69,8 @@ impl ConfigError {
     pub(super) fn from_violation(path: &Path, text: &str, violation: &Violation) -> Self {
         let span = DeTable::parse(text).map(|document| span_of(document.get_ref(), violation)).unwrap_or(0..0);
         let (line, _) = place(text, span);
-        let (key, message) = (Some(violation.key.to_owned()), violation.rule.clone().into_owned());
+        let key = Some(violation.key.to_owned());
+        let message = violation.rule.clone().into_owned();
         ConfigError::InFile { path: path.to_owned(), line, key, message }
     }
 }
@@ -89,7 +90,8 @@ pub(super) fn without_value(message: &str) -> Cow<'_, str> {
 
 /// Returns the span of the violation's key, or of the innermost table on its path.
 pub(super) fn span_of(document: &DeTable<'_>, violation: &Violation) -> Range<usize> {
-    let (mut table, mut span) = (document, 0..0);
+    let mut table = document;
+    let mut span = 0..0;
     for name in violation.key.split('.') {
         let Some((key, value)) = table.iter().find(|(key, _)| key.get_ref() == name) else { break };
         let element = value.get_ref().as_array().and_then(|list| list.get(violation.element));

@@ -78,8 +78,10 @@ impl QuotaConfig {
     /// Returns, for each bounded key: its path, whether its value is in range, and the rule.
     pub(super) fn rules(&self) -> [(&'static str, bool, &'static str); 6] {
         let is_count = |value: u32| (1..=COUNT_MAX).contains(&value);
-        let (consumers, target) = (self.consumers_per_stream, self.shard_count_update_target);
-        let (scalings, mode_changes) = (self.shard_count_updates_per_day, self.stream_mode_changes_per_day);
+        let consumers = self.consumers_per_stream;
+        let target = self.shard_count_update_target;
+        let scalings = self.shard_count_updates_per_day;
+        let mode_changes = self.stream_mode_changes_per_day;
         let has_good_target = (1..=ScalingRules::NONE.target_max).contains(&target);
         [
             ("quotas.shards", is_count(self.shards), "must be from 1 to 1000000"),

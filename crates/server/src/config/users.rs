@@ -97,7 +97,8 @@ impl UsersFile {
     pub fn warnings(&self, account: AccountId) -> Vec<String> {
         let Some(Ok(text)) = self.seen.current() else { return Vec::new() };
         let Ok(raw) = toml::from_str::<RawUsersFile>(text) else { return Vec::new() };
-        let (path, served) = (self.path.display(), served_actions());
+        let path = self.path.display();
+        let served = served_actions();
         let keys = raw.users.iter().flat_map(|user| &user.keys).filter_map(Credential::warning);
         let mut lines: Vec<_> = keys.map(|warning| format!("{path}: {warning}")).collect();
         for (name, policy) in &raw.policies {

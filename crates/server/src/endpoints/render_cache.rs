@@ -49,7 +49,8 @@ impl RenderCache {
         {
             return Ok(rendered.text.clone());
         }
-        let (render, clock) = (Arc::clone(&self.render), Arc::clone(&self.clock));
+        let render = Arc::clone(&self.render);
+        let clock = Arc::clone(&self.clock);
         let work = tokio::task::spawn_blocking(move || {
             let text = Bytes::from(render());
             *last = Some(Rendered { begun, ended: clock.monotonic(), text: text.clone() });

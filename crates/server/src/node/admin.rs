@@ -146,7 +146,8 @@ impl Operations for NodeOperations {
 
     fn groups(&self) -> OperationFuture<'_, Vec<GroupStatus>> {
         Box::pin(async move {
-            let (survey, catalog) = (self.survey().await, self.own_metadata.report());
+            let survey = self.survey().await;
+            let catalog = self.own_metadata.report();
             let status = |group: &Group| {
                 let (confirmed, any) = match group.id {
                     GroupId::METADATA => (survey.catalog_version.map(|_| &catalog), Some(&catalog)),
@@ -248,7 +249,8 @@ impl NodeOperations {
     /// Samples until two replicas differ or all are at the same log index, at most [`COMPARE_ATTEMPTS`] times.
     async fn compare_group(&self, row: &Group) -> Comparison {
         let voters: Vec<NodeId> = row.members().map(|member| member.node).collect();
-        let (mut replicas, mut seen) = (Vec::new(), BTreeMap::new());
+        let mut replicas = Vec::new();
+        let mut seen = BTreeMap::new();
         for _ in 0..COMPARE_ATTEMPTS {
             let proposed = voters.iter().filter_map(|node| Some((*node, self.router.node(*node)?)));
             let proposed = proposed.map(|(node, role)| async move {

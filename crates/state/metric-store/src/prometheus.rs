@@ -79,7 +79,8 @@ fn push_series(
     help: &str,
     mut series: impl ExactSizeIterator<Item = (String, Summary)>,
 ) -> u64 {
-    let (mut totals, mut maxima) = (String::new(), String::new());
+    let mut totals = String::new();
+    let mut maxima = String::new();
     while totals.len() + maxima.len() < EXPORT_BYTES_MAX
         && let Some((labels, Summary { count, sum, maximum, .. })) = series.next()
     {

@@ -110,7 +110,8 @@ impl MetricStore {
         };
         if needed(&table) > table.free() {
             table.evict(now);
-            let (needed, free) = (needed(&table), table.free());
+            let needed = needed(&table);
+            let free = table.free();
             if needed > free {
                 table.dropped += data.len() as u64;
                 return Err(TooManySeries { needed, free });

@@ -61,7 +61,9 @@ pub(crate) struct Summary {
 
 impl Series {
     fn add(&mut self, minute: Minute, statistics: Statistics, now: Minute, points_max: usize) {
-        (self.updated, self.count, self.sum) = (now, self.count + statistics.count, self.sum + statistics.sum);
+        self.updated = now;
+        self.count += statistics.count;
+        self.sum += statistics.sum;
         let newer = self.points.iter().rev().take_while(|(other, _)| *other > minute).count();
         let mut position = self.points.len() - newer;
         if position > 0 && self.points[position - 1].0 == minute {

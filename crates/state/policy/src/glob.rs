@@ -55,7 +55,8 @@ fn accepts(element: u8, wanted: char) -> bool {
 
 /// Runs in O(pattern × text) steps, because it backtracks only to the last `*`.
 fn matches(pattern: &str, text: &str, same: impl Fn(char, char) -> bool) -> bool {
-    let (mut pattern, mut text) = (pattern.chars(), text.chars());
+    let mut pattern = pattern.chars();
+    let mut text = text.chars();
     let mut after_star = None;
     loop {
         let before = (pattern.clone(), text.clone());
@@ -73,7 +74,8 @@ fn matches(pattern: &str, text: &str, same: impl Fn(char, char) -> bool) -> bool
         if index.next().is_none() {
             return false;
         }
-        (pattern, text) = (rest.clone(), index.clone());
+        pattern = rest.clone();
+        text = index.clone();
         after_star = Some((rest, index));
     }
 }

@@ -121,7 +121,8 @@ impl Key {
 
     /// The value of a key that has at most one.
     pub fn value<'a>(&self, request: &'a Request<'_>) -> Option<Cow<'a, str>> {
-        let (account, web) = (request.account, request.web_identity());
+        let account = request.account;
+        let web = request.web_identity();
         let has_role = request.session.is_some();
         Some(match self {
             Key::PrincipalArn | Key::PrincipalAccount | Key::PrincipalType | Key::Username if web.is_some() => {

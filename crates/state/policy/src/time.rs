@@ -8,7 +8,8 @@ use time::{Date, Month, UtcDateTime};
 /// `2026-12-18T01:07:00Z`, with the fraction of the second left out.
 pub(crate) fn print(instant: Timestamp) -> String {
     let at = UtcDateTime::from_unix_timestamp(instant.as_secs().cast_signed()).unwrap_or(UtcDateTime::MAX);
-    let ((year, month, day), (hour, minute, second)) = (at.to_calendar_date(), at.as_hms());
+    let (year, month, day) = at.to_calendar_date();
+    let (hour, minute, second) = at.as_hms();
     format!("{year:04}-{:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z", u8::from(month))
 }
 

@@ -11,7 +11,8 @@ const UNRELATED_SUBJECTS: [&str; 4] = ["~~~~", "system:serviceaccount:~:~", "rep
 
 /// Checks a statement, and returns its principals. `providers` are the configured issuers.
 pub(crate) fn principals(statement: &RawStatement, providers: &[&str]) -> Result<Vec<Principal>, InvalidPolicy> {
-    let (mut principals, mut named) = (Vec::new(), Vec::new());
+    let mut principals = Vec::new();
+    let mut named = Vec::new();
     for (kind, names) in &statement.principals {
         for name in names {
             principals.push(match kind.as_str() {

@@ -70,11 +70,13 @@ impl Agent {
                 report_replaced_flows(&config.flows, &checkpoints);
                 let producers =
                     producers(&config.client, config.flows.iter().map(|flow| flow.stream.as_str()).collect());
-                let (descriptors, key_seed) = (Descriptors::of_process(config.flows.len()), checkpoints.key_seed());
+                let descriptors = Descriptors::of_process(config.flows.len());
+                let key_seed = checkpoints.key_seed();
                 let shared =
                     Shared { descriptors, key_seed, saved_at: checkpoints.saved_at(), save_wanted: Arc::default() };
                 let flows = config.flows.into_iter().map(|flow| {
-                    let (stored, producer) = (checkpoints.get(&flow.id()), producers[flow.stream.as_str()].clone());
+                    let stored = checkpoints.get(&flow.id());
+                    let producer = producers[flow.stream.as_str()].clone();
                     Flow::open(flow, stored.map(<[_]>::to_vec), producer, shared.clone()).map(Arc::new)
                 });
                 let agent = Agent {
@@ -94,7 +96,9 @@ impl Agent {
     /// Ships records until `stop` resolves. Then waits for the records in flight, and saves the checkpoints.
     pub fn run(self, stop: LocalBoxFuture<'_, ()>) -> LocalBoxFuture<'_, Result<(), AgentError>> {
         Box::pin(async move {
-            let (agent, stopping, mut tasks) = (Arc::new(self), CancellationToken::new(), JoinSet::new());
+            let agent = Arc::new(self);
+            let stopping = CancellationToken::new();
+            let mut tasks = JoinSet::new();
             for flow in &agent.flows {
                 tasks.spawn(Arc::clone(flow).run(stopping.clone()));
             }
@@ -121,12 +125,14 @@ impl Agent {
 
     /// A failed save does not stop the flows. It only causes duplicates after a restart.
     async fn save_periodically(self: &Arc<Self>) -> Result<Infallible, JoinError> {
-        let (mut failing, mut pause) = (false, Duration::ZERO);
+        let mut failing = false;
+        let mut pause = Duration::ZERO;
         loop {
             metrics::checkpoints_failing().set(u8::from(failing));
             sleep(pause).await;
             let _ = timeout(CHECKPOINT_INTERVAL - pause, self.save_wanted.notified()).await;
-            let (agent, started) = (Arc::clone(self), Instant::now());
+            let agent = Arc::clone(self);
+            let started = Instant::now();
             let result = blocking(move || agent.save()).await?;
             // A large checkpoint or a slow disk must not keep the agent saving all the time.
             pause = (started.elapsed() * 3).clamp(SAVE_PAUSE_MIN, CHECKPOINT_INTERVAL);

@@ -160,7 +160,8 @@ impl Config {
         let name = self.checkpoint_file.file_name().unwrap_or_default().to_string_lossy();
         let mut ids = HashSet::new();
         for flow in &self.flows {
-            let (pattern, stream) = (flow.path.display(), flow.stream.as_str());
+            let pattern = flow.path.display();
+            let stream = flow.stream.as_str();
             if !ids.insert(flow.id()) {
                 return Err(format!("two flows send {pattern} to {stream}; remove one"));
             }

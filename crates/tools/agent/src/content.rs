@@ -151,7 +151,8 @@ impl Content {
     }
 
     fn read_raw(&self, offset: u64, len: usize) -> io::Result<Vec<u8>> {
-        let (mut bytes, mut filled) = (vec![0; len], 0);
+        let mut bytes = vec![0; len];
+        let mut filled = 0;
         while filled < len {
             match self.file.read_at(&mut bytes[filled..], offset + filled as u64) {
                 Ok(0) => break,

@@ -83,7 +83,8 @@ impl Flow {
         producer: Producer,
         shared: Shared,
     ) -> Result<Self, AgentError> {
-        let (id, clock) = (config.id(), SystemClock::new());
+        let id = config.id();
+        let clock = SystemClock::new();
         let metrics = FlowMetrics::new(config.stream.as_str(), &config.path.to_string_lossy());
         let settings = Settings {
             pattern: config.pattern,
@@ -162,7 +163,8 @@ impl Flow {
                 slot = reads.reserve() => slot.ok(),
                 () = sleep(self.poll_interval) => None,
             };
-            let (flow, wanted) = (Arc::clone(self), slot.is_some());
+            let flow = Arc::clone(self);
+            let wanted = slot.is_some();
             match (slot, blocking(move || flow.poll(wanted)).await?) {
                 (Some(slot), Some(read)) => slot.send(read),
                 (Some(_), None) => _ = stop.run_until_cancelled(sleep(self.poll_interval)).await,
@@ -179,7 +181,8 @@ impl Flow {
         while let Some(Read { records, batches, checkpoint }) = reads.recv().await {
             // Without the checkpoint, a restart could give the same writer and number to another record.
             let identified = !records.is_empty() && self.wait_for_save(checkpoint).await;
-            let (mut receipts, mut bytes) = (Vec::with_capacity(records.len()), 0);
+            let mut receipts = Vec::with_capacity(records.len());
+            let mut bytes = 0;
             for (writer, number, record) in records {
                 bytes += record.data.len();
                 let receipt = if identified {
@@ -235,7 +238,8 @@ impl Flow {
     }
 
     fn convert(&self, pipeline: &mut Pipeline, batch: Batch, records: &mut Vec<(u128, u64, UserRecord)>) {
-        let (file, now) = (batch.path, self.clock.wall());
+        let file = batch.path;
+        let now = self.clock.wall();
         let skip = |line: u64, problem: Problem| {
             tracing::warn!(?file, line, "skipped a record: {problem}");
             self.metrics.skipped(problem);
@@ -244,7 +248,8 @@ impl Flow {
             skip(1, problem);
         }
         for entry in batch.entries {
-            let (line, mut notes) = (entry.record.line, Vec::from_iter(entry.problem));
+            let line = entry.record.line;
+            let mut notes = Vec::from_iter(entry.problem);
             let data = match pipeline.convert(entry.record, now, &mut notes) {
                 Ok(Some(data)) => data,
                 Ok(None) => continue,

@@ -109,7 +109,8 @@ impl JavaRegex {
             }
         };
         outcome.unwrap_or_else(|Abandoned| {
-            let (pattern, bytes) = (&self.text, line.len());
+            let pattern = &self.text;
+            let bytes = line.len();
             tracing::warn!(
                 pattern,
                 bytes,
@@ -121,7 +122,8 @@ impl JavaRegex {
 
     /// Returns `None` if the text does not match.
     pub fn captures<'text>(&self, text: &'text str) -> Result<Option<Groups<'text>>, Abandoned> {
-        let (bytes, numbers) = (text.as_bytes(), 1..=self.groups);
+        let bytes = text.as_bytes();
+        let numbers = 1..=self.groups;
         match &self.engine {
             Engine::Linear(regex) | Engine::RustSyntax(regex) => {
                 Ok(regex.captures(bytes).map(|found| numbers.map(|n| Some(found.get(n)?.as_bytes())).collect()))
@@ -137,7 +139,9 @@ impl JavaRegex {
         let bytes = text.as_bytes();
         // Even linear searches add up to quadratic time if each looks far ahead, so all share one budget.
         budget::run(text, |metered| {
-            let (mut fields, mut field_start, mut from) = (Vec::new(), 0, 0);
+            let mut fields = Vec::new();
+            let mut field_start = 0;
+            let mut from = 0;
             while from <= bytes.len() {
                 let Some(found) = self.find(metered, from)? else { break };
                 if found.end > 0 {
@@ -181,7 +185,8 @@ impl Engine {
 /// Compiles a pattern as version 0.1 did.
 fn rust_syntax(text: &str, anchors: Anchors) -> Option<Regex> {
     // `\<` and `\>` are literals in Java, and word boundaries in Rust.
-    let (mut pattern, mut escaped) = (String::new(), false);
+    let mut pattern = String::new();
+    let mut escaped = false;
     for character in text.chars() {
         if escaped && matches!(character, '<' | '>') {
             pattern.pop();

@@ -69,7 +69,8 @@ pub(crate) struct Scope<'a> {
 
 /// Lists the selected files. With a scope, also lists the others.
 pub(crate) fn list(pattern: &FilePattern, scope: Option<Scope<'_>>) -> io::Result<Listing> {
-    let (root, mut listing) = (fs::canonicalize(&pattern.directory)?, Listing::default());
+    let root = fs::canonicalize(&pattern.directory)?;
+    let mut listing = Listing::default();
     let directory = FileId::of(&fs::metadata(&root)?);
     for entry in fs::read_dir(&root)? {
         let entry = entry?;
@@ -78,12 +79,16 @@ pub(crate) fn list(pattern: &FilePattern, scope: Option<Scope<'_>>) -> io::Resul
             continue;
         }
         let Some(mut file) = listing.inspect(&entry, Path::new(""), directory)? else { continue };
-        (file.selection, file.origin, file.rotated) = (selection, origin, selection != Selection::Match);
+        file.selection = selection;
+        file.origin = origin;
+        file.rotated = selection != Selection::Match;
         if selection == Selection::Match && entry.file_type().is_ok_and(|kind| kind.is_symlink()) {
             let Ok(target) = fs::canonicalize(&file.path) else { continue };
             let Some(Ok(parent)) = target.parent().map(fs::metadata) else { continue };
             file.name = target.strip_prefix(&root).unwrap_or(&target).to_string_lossy().into_owned();
-            (file.path, file.directory, file.linked) = (target, FileId::of(&parent), true);
+            file.path = target;
+            file.directory = FileId::of(&parent);
+            file.linked = true;
         }
         listing.files.push(file);
     }
@@ -100,7 +105,8 @@ pub(crate) fn list(pattern: &FilePattern, scope: Option<Scope<'_>>) -> io::Resul
 impl Listing {
     /// Returns the entry as an unselected file, or records it as an archive or a subdirectory.
     fn inspect(&mut self, entry: &DirEntry, parent: &Path, directory: FileId) -> io::Result<Option<Listed>> {
-        let (path, relative) = (entry.path(), parent.join(entry.file_name()));
+        let path = entry.path();
+        let relative = parent.join(entry.file_name());
         let name = relative.to_string_lossy().into_owned();
         if ARCHIVE_SUFFIXES.iter().any(|suffix| name.ends_with(suffix)) {
             self.archives.push(name);
@@ -108,8 +114,13 @@ impl Listing {
         }
         match fs::metadata(&path) {
             Ok(metadata) if metadata.is_file() => {
-                let (id, stamp, selection) = (FileId::of(&metadata), Stamp::of(&metadata), Selection::Other);
-                let (linked, origin, rotated, fleeting) = (false, None, true, false);
+                let id = FileId::of(&metadata);
+                let stamp = Stamp::of(&metadata);
+                let selection = Selection::Other;
+                let linked = false;
+                let origin = None;
+                let rotated = true;
+                let fleeting = false;
                 return Ok(Some(Listed {
                     path,
                     name,
@@ -192,7 +203,8 @@ fn mark_superseded(files: &mut [Listed]) {
         (newest_rank > *rank && newest.born() > file.stamp.modified).then_some((*index, origin))
     });
     for (index, origin) in superseded.collect::<Vec<_>>() {
-        (files[index].rotated, files[index].origin) = (true, origin);
+        files[index].rotated = true;
+        files[index].origin = origin;
     }
 }
 

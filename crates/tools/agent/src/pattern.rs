@@ -57,7 +57,8 @@ impl FilePattern {
 
 /// Expands the `{a,b}` groups of Java's glob syntax, which the `glob` crate lacks.
 fn expand_braces(glob: &str) -> Result<Vec<String>, String> {
-    let (mut expanded, mut rest) = (vec![String::new()], glob);
+    let mut expanded = vec![String::new()];
+    let mut rest = glob;
     while let Some((before, after)) = rest.split_once('{') {
         let (group, after) = after.split_once('}').ok_or("a { has no matching }")?;
         if expanded.len() * group.split(',').count() > ALTERNATIVES_MAX {

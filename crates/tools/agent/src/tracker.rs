@@ -159,7 +159,8 @@ impl Tracker {
             let file = &self.files[*index];
             (if file.saved.rotated { 0 } else { 1 + file.turn }, file.stamp.modified)
         });
-        let (mut batches, mut budget) = (Vec::new(), READ_BYTES as u64);
+        let mut batches = Vec::new();
+        let mut budget = READ_BYTES as u64;
         for index in order {
             self.counter += 1;
             self.files[index].turn = self.counter;
@@ -194,7 +195,8 @@ impl Tracker {
 
     fn next_batch(&mut self, index: usize, now: Monotonic) -> Option<Batch> {
         let file = &mut self.files[index];
-        let (had_cr_line_ends, was_in_first_line) = (file.read.cr_line_ends, file.read.cursor.lines == 0);
+        let had_cr_line_ends = file.read.cr_line_ends;
+        let was_in_first_line = file.read.cursor.lines == 0;
         let entries = file.read_records(&self.settings, now).unwrap_or_else(|error| {
             if !std::mem::replace(&mut file.reported, true) {
                 tracing::warn!(file = ?file.path, %error, "cannot read a file; retrying");

@@ -52,7 +52,8 @@ pub(crate) fn time_text(time: Option<impl TryInto<SystemTime>>) -> Option<String
 }
 
 async fn all(client: &Client, kind: AttachmentKind, stream: Option<&str>) -> Result<Vec<Identity>, Error> {
-    let (mut found, mut next_token) = (Vec::new(), None);
+    let mut found = Vec::new();
+    let mut next_token = None;
     loop {
         let stream = stream.and_then(stream_ref);
         next_token = match kind {

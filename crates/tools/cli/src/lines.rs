@@ -50,7 +50,8 @@ impl<R: BufRead> Lines<R> {
         if let Some(line) = self.split.pop_front() {
             return Ok(Some(line));
         }
-        let (mut line, limit) = (Vec::new(), self.bytes_max + FRAMING_BYTES + 1);
+        let mut line = Vec::new();
+        let limit = self.bytes_max + FRAMING_BYTES + 1;
         match self.utf16 {
             Some(decode) => line = self.read_utf16(decode, limit)?,
             None => drop(self.input.by_ref().take(limit as u64).read_until(b'\n', &mut line)?),
@@ -58,7 +59,8 @@ impl<R: BufRead> Lines<R> {
         if line.is_empty() {
             return Ok(None);
         }
-        let (is_cut, has_line_feed) = (line.len() >= limit, line.pop_if(|last| *last == b'\n').is_some());
+        let is_cut = line.len() >= limit;
+        let has_line_feed = line.pop_if(|last| *last == b'\n').is_some();
         line.pop_if(|last| *last == b'\r');
         // Concatenated files have a mark at the start of a later line.
         if line.starts_with(BOM.as_bytes()) {

@@ -212,8 +212,8 @@ pub(crate) fn run(command: CopyCommand) -> anyhow::Result<()> {
         }
         CopyCommand::Mirror(MirrorCommand::Run(args)) => {
             let RunArgs { streams, exit_when_caught_up, fan_out, read, consents, copy } = *args;
-            let (ReadArgs { poll_interval, skip_expired }, follow) =
-                (read, !exit_when_caught_up && copy.until.is_none());
+            let ReadArgs { poll_interval, skip_expired } = read;
+            let follow = !exit_when_caught_up && copy.until.is_none();
             copy.run("mirror", async move {
                 let (source, target, state) = streams.open(if follow { Duration::MAX } else { RETRY_TIME })?;
                 let options = Options { follow, fan_out, poll_interval, skip_expired, ..consents.options(state) };

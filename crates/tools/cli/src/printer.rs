@@ -82,7 +82,8 @@ impl Printer {
         let stdout = Arc::new(File::from(io::stdout().as_fd().try_clone_to_owned()?));
         if stdout.metadata()?.file_type().is_fifo() {
             // Otherwise `| head` on an idle stream would wait for the next record. The pipe stays in blocking mode.
-            let (pipe, stop) = (pipe::Sender::from_file_unchecked(stdout.try_clone()?)?, stop.clone());
+            let pipe = pipe::Sender::from_file_unchecked(stdout.try_clone()?)?;
+            let stop = stop.clone();
             tokio::spawn(async move {
                 drop(pipe.ready(Interest::ERROR).await);
                 stop.cancel();
@@ -117,7 +118,9 @@ impl Printer {
     }
 
     async fn print_until(&mut self, lines: Vec<Vec<u8>>, mut end: BoxFuture<'static, ()>) -> usize {
-        let (stdout, stop, printed) = (Arc::clone(&self.stdout), self.stop.clone(), Arc::new(AtomicUsize::new(0)));
+        let stdout = Arc::clone(&self.stdout);
+        let stop = self.stop.clone();
+        let printed = Arc::new(AtomicUsize::new(0));
         let progress = Arc::clone(&printed);
         let has_ended = move || stop.is_cancelled() || end.as_mut().now_or_never().is_some();
         let writing = tokio::task::spawn_blocking(move || write(&stdout, &lines, has_ended, &progress));

@@ -42,7 +42,8 @@ pub struct Signals {
 impl Signals {
     /// Installs the handlers. Call it inside the async runtime, before opening anything.
     pub fn install() -> io::Result<Self> {
-        let (terminate, interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+        let terminate = signal(SignalKind::terminate())?;
+        let interrupt = signal(SignalKind::interrupt())?;
         Ok(Signals { terminate, interrupt, hangup: None, last: LastSignal::default() })
     }
 

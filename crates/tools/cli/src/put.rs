@@ -354,7 +354,9 @@ async fn write(
     let (issued, mut receipts) = mpsc::channel::<(Place, usize, Receipt)>(RECEIPTS_MAX);
     let (backlog, mut space) = watch::channel(Backlog::new());
     let feed = async {
-        let (issued, mut last) = (issued, None);
+        // Moves the sender into this block, so that the channel closes when the feed ends.
+        let issued = issued;
+        let mut last = None;
         let all = async {
             while let Some(line) = lines.recv().await {
                 let (place, mut record, _memory) = line?;
@@ -362,7 +364,8 @@ async fn write(
                 if let Some(turns) = &mut turns {
                     turns.set_keys(&mut record, written, producer).await;
                 }
-                let (slot, cost) = (issued.reserve().await?, pace::cost(&record.data));
+                let slot = issued.reserve().await?;
+                let cost = pace::cost(&record.data);
                 backlog.send_modify(|backlog| backlog.add(cost));
                 slot.send((place.clone(), cost, producer.put(record).await.with_context(|| place.to_string())?));
                 last = Some(place);
@@ -382,7 +385,8 @@ async fn write(
         })
     };
     let confirm = async {
-        let (mut first_failure, mut written) = (Ok(()), 0_u64);
+        let mut first_failure = Ok(());
+        let mut written = 0_u64;
         bar.set_message(counted(written, "record"));
         while let Some((place, cost, receipt)) = receipts.recv().await {
             let result = receipt.await;

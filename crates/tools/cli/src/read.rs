@@ -99,9 +99,12 @@ impl TailArgs {
             note(&format!("note: --from is older than the retention period; any records before {time} have expired"));
         }
         let mut config = ReaderConfig::new(&self.stream, start);
-        (config.shards, config.until, config.stop_at_newest) = (self.shard.clone(), until, self.exit_at_end);
+        config.shards = self.shard.clone();
+        config.until = until;
+        config.stop_at_newest = self.exit_at_end;
         if let Some(number) = self.after {
-            (config.shards, config.after) = (vec![number.epoch.shard.to_string()], Some(number.to_string()));
+            config.shards = vec![number.epoch.shard.to_string()];
+            config.after = Some(number.to_string());
         }
         Ok(config)
     }

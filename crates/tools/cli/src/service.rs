@@ -26,8 +26,10 @@ impl Service {
         metrics: Metrics,
         work: impl FnOnce(Service) -> F,
     ) -> anyhow::Result<()> {
-        let (mut signals, stop) = (Signals::install()?, CancellationToken::new());
-        let (mut ready_line, mut listener) = (format!("anabranch {name} ready"), None);
+        let mut signals = Signals::install()?;
+        let stop = CancellationToken::new();
+        let mut ready_line = format!("anabranch {name} ready");
+        let mut listener = None;
         if let Some(address) = metrics_listen {
             let bound = TcpListener::bind(address).await.with_context(|| format!("cannot listen on {address}"))?;
             ready_line += &format!(" metrics=http://{}/metrics", bound.local_addr()?);

@@ -175,7 +175,9 @@ pub(crate) async fn run(args: StreamArgs) -> anyhow::Result<()> {
 }
 
 async fn create(client: &Client, request: &CreateStreamRequest) -> anyhow::Result<()> {
-    let (name, shard_count, on_demand) = (&request.name, request.shard_count, request.mode() == StreamMode::OnDemand);
+    let name = &request.name;
+    let shard_count = request.shard_count;
+    let on_demand = request.mode() == StreamMode::OnDemand;
     let spinner = progress("{spinner} creating the shards, {elapsed}", None);
     client.call_once(request.clone(), |c, request| async move { c.streams().create_stream(request).await }).await?;
     spinner.finish_and_clear();

@@ -213,7 +213,8 @@ impl Properties {
 
     /// Values can be secrets, so the warnings name only keys.
     fn warnings(&self) -> Vec<String> {
-        let (mut warnings, mut ignored) = (Vec::new(), Vec::new());
+        let mut warnings = Vec::new();
+        let mut ignored = Vec::new();
         for key in self.values.keys() {
             if let Some(known) = self.known.iter().find(|known| known.eq_ignore_ascii_case(key)) {
                 warnings.push(format!("{key} is ignored because keys are case-sensitive; write {known}"));

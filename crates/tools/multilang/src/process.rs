@@ -128,7 +128,9 @@ async fn read_output(
     messages: Option<mpsc::Sender<Message>>,
     is_raw: bool,
 ) -> io::Result<()> {
-    let (mut pipe, shard, is_stdout) = (BufReader::new(pipe), &*shard, messages.is_some());
+    let mut pipe = BufReader::new(pipe);
+    let shard = &*shard;
+    let is_stdout = messages.is_some();
     loop {
         let mut part = read_part(&mut pipe).await?;
         if part.is_empty() {

@@ -28,7 +28,8 @@ fn with_part(position: &Position) -> Position {
 
 impl CheckpointRange {
     pub fn new(checkpoint: Option<&Position>) -> Self {
-        let (stored, delivered_checkpoint) = (checkpoint.map(with_part), checkpoint.cloned());
+        let stored = checkpoint.map(with_part);
+        let delivered_checkpoint = checkpoint.cloned();
         CheckpointRange { delivered: stored.clone(), stored, delivered_checkpoint, has_ended: false }
     }
 

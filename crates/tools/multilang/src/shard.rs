@@ -53,7 +53,8 @@ struct Shard<'a> {
 
 impl Shard<'_> {
     async fn run(&mut self) -> Result<(), ProcessorError> {
-        let (shard, checkpoint) = (self.lease.shard_id().to_owned(), self.lease.initial_checkpoint().cloned());
+        let shard = self.lease.shard_id().to_owned();
+        let checkpoint = self.lease.initial_checkpoint().cloned();
         let start = match self.lease.start().unwrap_or(self.config.start) {
             Start::Oldest => "TRIM_HORIZON",
             Start::Latest => "LATEST",
@@ -119,8 +120,11 @@ impl Shard<'_> {
 
     /// Runs an action, and logs a warning at intervals until it ends.
     async fn call(&mut self, action: Action<'_>) -> Result<(), ProcessorError> {
-        let (shard, name, interval) = (self.lease.shard_id().to_owned(), action.name(), self.config.warn_after);
-        let (started, mut exchange) = (Instant::now(), std::pin::pin!(self.exchange(action)));
+        let shard = self.lease.shard_id().to_owned();
+        let name = action.name();
+        let interval = self.config.warn_after;
+        let started = Instant::now();
+        let mut exchange = std::pin::pin!(self.exchange(action));
         loop {
             if let Ok(result) = timeout(interval, &mut exchange).await {
                 return result;
@@ -136,7 +140,8 @@ impl Shard<'_> {
 
     /// Sends an action, and serves checkpoints until the processor sends its status.
     async fn exchange(&mut self, action: Action<'_>) -> Result<(), ProcessorError> {
-        let (name, limit) = (action.name(), self.config.response_timeout.unwrap_or(Duration::MAX));
+        let name = action.name();
+        let limit = self.config.response_timeout.unwrap_or(Duration::MAX);
         let timed_out = |_| ProcessorError::TimedOut(name);
         let mut deadline = None;
         tokio::select! {
@@ -170,7 +175,8 @@ impl Shard<'_> {
             Some(Action::Initialize { .. } | Action::LeaseLost) => Some(CheckpointError::InvalidState),
             _ => self.checkpoint(&request).await.err(),
         };
-        let (sequence_number, sub_sequence_number) = (request.sequence_number.as_deref(), request.sub_sequence_number);
+        let sequence_number = request.sequence_number.as_deref();
+        let sub_sequence_number = request.sub_sequence_number;
         self.process.send(&Action::Checkpoint { sequence_number, sub_sequence_number, error }).await?;
         Ok(false)
     }

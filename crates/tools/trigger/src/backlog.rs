@@ -93,8 +93,8 @@ impl Backlog {
         } else {
             BuildHasherDefault::<DefaultHasher>::default().hash_one(key) as usize
         };
-        let (lane, previous) =
-            (&mut self.lanes[hash % self.batching.lanes], self.newest.replace(item.position.clone()));
+        let lane = &mut self.lanes[hash % self.batching.lanes];
+        let previous = self.newest.replace(item.position.clone());
         lane.bytes += item.json.len();
         lane.entries.push_back(Entry { item: Arc::new(item), previous, received });
     }
@@ -150,7 +150,8 @@ impl Backlog {
         let lane = &mut self.lanes[index];
         let (length, failures) = lane.formed.pop().unwrap_or((self.batching.records_max, Failures::default()));
         let items = fitting(lane.entries.iter().take(length).map(|entry| &entry.item), PAYLOAD_BYTES_MAX);
-        (lane.is_busy, lane.retry_at) = (true, None);
+        lane.is_busy = true;
+        lane.retry_at = None;
         Some(Batch { lane: index, items, is_exhausted: self.is_exhausted(failures.count), failures })
     }
 

@@ -58,7 +58,8 @@ impl Delivery {
     }
 
     async fn invoke(&self, shard: &str, batch: &Batch, stop: &CancellationToken) -> Outcome {
-        let (items, started) = (&batch.items, Instant::now());
+        let items = &batch.items;
+        let started = Instant::now();
         let (result, failure) = match self.handler.invoke(encode(items).into(), stop).await {
             Ok(response) if self.config.target.is_lambda() && is_empty_list(&response) => ("success", None),
             Ok(response) => match first_failure(&response, items) {

@@ -33,7 +33,8 @@ impl Discards {
     pub fn new(client: &Client, stream: Option<&str>, names: Names) -> Self {
         let producer = stream.map(|stream| {
             let mut config = ProducerConfig::new(stream);
-            (config.retry, config.max_buffer_time) = (Retry::For(PUT_TIME), Duration::ZERO);
+            config.retry = Retry::For(PUT_TIME);
+            config.max_buffer_time = Duration::ZERO;
             // Batches wait while the stream is missing, so creating it again must release them.
             config.reopen_by_name = true;
             Producer::new(client, config)
@@ -44,7 +45,8 @@ impl Discards {
     /// Writes one document, for as many of the first items as fit in it.
     pub async fn record(&self, shard: &str, items: &[Arc<Item>], failures: &Failures, condition: Condition) -> Outcome {
         let items = fitting(items.iter(), EVENT_BYTES_MAX);
-        let (first, records) = (&*items[0].position.sequence_number, items.len());
+        let first = &*items[0].position.sequence_number;
+        let records = items.len();
         let document = self.document(shard, &items, failures, condition);
         let written = match &self.producer {
             Some(producer) => store(producer, first, &document, &items).await.map_err(io::Error::other),
@@ -66,7 +68,8 @@ impl Discards {
 
     /// Writes a document for a period whose records may have expired unread. Returns whether that succeeded.
     pub async fn record_gap(&self, shard: &str, last: Option<&Position>, arrivals: Range<SystemTime>) -> bool {
-        let (from, until) = (text(arrivals.start), text(arrivals.end));
+        let from = text(arrivals.start);
+        let until = text(arrivals.end);
         let document = json!({
             "version": "1.0",
             "timestamp": text(SystemTime::now()),
@@ -100,7 +103,8 @@ impl Discards {
     }
 
     fn document(&self, shard: &str, items: &[Arc<Item>], failures: &Failures, condition: Condition) -> Value {
-        let (first, last) = (&items[0], &items[items.len() - 1]);
+        let first = &items[0];
+        let last = &items[items.len() - 1];
         let response = failures.last.as_ref().map(|error| {
             json!({"statusCode": 200, "executedVersion": "$LATEST", "functionError": "Unhandled", "error": error})
         });

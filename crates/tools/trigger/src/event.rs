@@ -95,7 +95,8 @@ pub(crate) fn epoch_seconds(time: SystemTime) -> f64 {
 
 /// The first items whose event fits in `bytes_max`, and always the very first.
 pub(crate) fn fitting<'a>(items: impl Iterator<Item = &'a Arc<Item>>, bytes_max: usize) -> Vec<Arc<Item>> {
-    let (mut taken, mut bytes) = (Vec::new(), OPENING.len() + CLOSING.len());
+    let mut taken = Vec::new();
+    let mut bytes = OPENING.len() + CLOSING.len();
     for item in items {
         bytes += item.json.len() + ",".len();
         if bytes > bytes_max && !taken.is_empty() {

@@ -89,7 +89,8 @@ impl Source {
     }
 
     async fn first(&self, shard: &str, start: At) -> Result<Option<(Position, SystemTime)>, Error> {
-        let (stream, position) = (stream_ref(&self.stream), Some(proto::StartingPosition { start: Some(start) }));
+        let stream = stream_ref(&self.stream);
+        let position = Some(proto::StartingPosition { start: Some(start) });
         let request = proto::GetShardIteratorRequest { stream, shard_id: shard.to_owned(), position };
         let page = self.client.call(request, |c, request| async move {
             let iterator = c.records().get_shard_iterator(request).await?;
@@ -156,10 +157,13 @@ impl Watch {
         if let Some(Event::Records(batch)) = &event
             && let Some(record) = batch.records.last()
         {
-            (self.last, self.start, self.read_until) = (Some(record.position()), None, record.arrival);
+            self.last = Some(record.position());
+            self.start = None;
+            self.read_until = record.arrival;
         } else if is_at_tip {
             tracing::debug!(shard, "an idle shard has no unread records");
-            (self.start, self.read_until) = (None, idle_since);
+            self.start = None;
+            self.read_until = idle_since;
         }
         (self, event)
     }

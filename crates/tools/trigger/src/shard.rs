@@ -19,7 +19,8 @@ use tokio_util::sync::CancellationToken;
 
 /// Runs until the lease ends. Dropping the lease then stores the last checkpoint, and hands the shard over.
 pub(crate) async fn process(mut lease: Lease, delivery: Arc<Delivery>) -> Result<(), Error> {
-    let (id, lost) = (lease.shard_id().to_owned(), lease.lost());
+    let id = lease.shard_id().to_owned();
+    let lost = lease.lost();
     let mut shard = Shard::new(&id, &delivery);
     tracing::info!(shard = id.as_str(), "processing a shard");
     let is_finished = tokio::select! {
@@ -54,18 +55,25 @@ impl<'a> Shard<'a> {
 
     /// Returns true at the end of the shard, and false once the lease can be handed over.
     async fn run(&mut self, lease: &mut Lease) -> Result<bool, Error> {
-        let (id, delivery, stop) = (self.id, self.delivery, CancellationToken::new());
+        let id = self.id;
+        let delivery = self.delivery;
+        let stop = CancellationToken::new();
         let mut ending = pin!(lease.ending());
-        let (mut running, mut has_ended) = (FuturesUnordered::new(), false);
+        let mut running = FuturesUnordered::new();
+        let mut has_ended = false;
         // A check owns the watch while it runs. Reading waits for it, but the invocations continue.
-        let (mut watch, mut checking) = (None::<Watch>, FuturesUnordered::new());
+        let mut watch = None::<Watch>;
+        let mut checking = FuturesUnordered::new();
         checking.push(Watch::new(lease, delivery.now()).check(delivery, id, None, false, None));
-        let (mut check_at, mut is_idle, mut is_corrupt) = (Instant::now(), false, false);
+        let mut check_at = Instant::now();
+        let mut is_idle = false;
+        let mut is_corrupt = false;
         loop {
             if let Some(position) = self.backlog.checkpoint() {
                 lease.mark_processed(position);
             }
-            let (is_active, is_finished) = (!stop.is_cancelled(), has_ended && self.backlog.is_empty());
+            let is_active = !stop.is_cancelled();
+            let is_finished = has_ended && self.backlog.is_empty();
             if is_finished || (!is_active && running.is_empty()) {
                 return Ok(is_finished);
             }
@@ -85,7 +93,9 @@ impl<'a> Shard<'a> {
                     self.backlog.complete(batch, outcome, Instant::now(), &OsRandom);
                 }
                 Some((checked, event)) = checking.next() => {
-                    (watch, check_at, is_idle) = (Some(checked), Instant::now() + CHECK_INTERVAL, true);
+                    watch = Some(checked);
+                    check_at = Instant::now() + CHECK_INTERVAL;
+                    is_idle = true;
                     has_ended |= matches!(event, Some(Event::ShardEnded));
                     if let Some(Event::Records(batch)) = event {
                         batch.records.iter().for_each(|record| self.accept(record));

@@ -39,7 +39,8 @@ where
     E: Send + 'static,
     F: Future<Output = Result<(), E>> + Send + 'static,
 {
-    let (mut stop, mut shards) = (std::pin::pin!(stop), JoinSet::<Result<(), WorkerError<E>>>::new());
+    let mut stop = std::pin::pin!(stop);
+    let mut shards = JoinSet::<Result<(), WorkerError<E>>>::new();
     // A worker can get a shard back while the task of its lost lease still runs. The new task waits for this lock.
     let mut locks: HashMap<String, Arc<Mutex<()>>> = HashMap::new();
     let mut result = loop {
@@ -51,7 +52,8 @@ where
             },
             lease = consumer.next_lease() => match lease {
                 Ok(lease) => {
-                    let (shard, task) = (lease.shard_id().to_owned(), process(lease));
+                    let shard = lease.shard_id().to_owned();
+                    let task = process(lease);
                     locks.retain(|_, lock| Arc::strong_count(lock) > 1);
                     let lock = Arc::clone(locks.entry(shard.clone()).or_default());
                     shards.spawn(async move {

@@ -139,7 +139,8 @@ impl Search<'_> {
         fuzzer.arg(self.corpus.work()).arg(self.corpus.kept());
         let mut fuzzer = fuzzer.stderr(Stdio::piped()).stdout(Stdio::null()).spawn().context("start the fuzzer")?;
         let stderr = fuzzer.stderr.take().context("capture the fuzzer's stderr")?;
-        let (mut report, mut last_report) = (Report::default(), Instant::now());
+        let mut report = Report::default();
+        let mut last_report = Instant::now();
         for line in BufReader::new(stderr).split(b'\n') {
             // A panic message may not be UTF-8.
             let line = String::from_utf8_lossy(&line?).into_owned();

@@ -30,7 +30,8 @@ pub fn has_npm(workspace: &Workspace) -> bool {
 /// # Errors
 /// When npm fails.
 pub fn environment(workspace: &Workspace) -> anyhow::Result<PathBuf> {
-    let (console, environment) = (workspace.root().join(CONSOLE), workspace.target().join("javascript"));
+    let console = workspace.root().join(CONSOLE);
+    let environment = workspace.target().join("javascript");
     let stamp = environment.join("made-from.txt");
     let pins = fs::read_to_string(console.join(LOCK)).with_context(|| format!("read {CONSOLE}/{LOCK}"))?;
     if fs::read_to_string(&stamp).is_ok_and(|made_from| made_from == pins) {

@@ -30,7 +30,8 @@ const SHOWS: &[Show] = &[
         about: "100,000 lines into three nodes; leaders killed, disks lost, all killed at once",
         run: |workspace| {
             let lines = ("ANABRANCH_FIRE_LINES", "100000");
-            let (leaders, lost) = (("ANABRANCH_FIRE_LEADERS", "10"), ("ANABRANCH_FIRE_LOST", "3"));
+            let leaders = ("ANABRANCH_FIRE_LEADERS", "10");
+            let lost = ("ANABRANCH_FIRE_LOST", "3");
             let all = ("ANABRANCH_FIRE_ALL", "3");
             aws(workspace, "test_fire.py", &[lines, leaders, lost, all])
         },
@@ -39,8 +40,10 @@ const SHOWS: &[Show] = &[
         name: "failover",
         about: "write downtime over three runs of 20 leader kills, and over rolling restarts",
         run: |workspace| {
-            let (runs, kills) = (("ANABRANCH_FAILOVER_RUNS", "3"), ("ANABRANCH_FAILOVER_KILLS", "20"));
-            let (rounds, enforce) = (("ANABRANCH_FAILOVER_ROUNDS", "3"), ("ANABRANCH_FAILOVER_JUDGE", "1"));
+            let runs = ("ANABRANCH_FAILOVER_RUNS", "3");
+            let kills = ("ANABRANCH_FAILOVER_KILLS", "20");
+            let rounds = ("ANABRANCH_FAILOVER_ROUNDS", "3");
+            let enforce = ("ANABRANCH_FAILOVER_JUDGE", "1");
             aws(workspace, "test_failover.py", &[runs, kills, rounds, enforce])
         },
     },
@@ -48,7 +51,8 @@ const SHOWS: &[Show] = &[
         name: "availability",
         about: "put latency while one of three replicas is down or its syncs take 100 ms longer",
         run: |workspace| {
-            let (rounds, calls) = (("ANABRANCH_AVAILABILITY_ROUNDS", "5"), ("ANABRANCH_AVAILABILITY_CALLS", "500"));
+            let rounds = ("ANABRANCH_AVAILABILITY_ROUNDS", "5");
+            let calls = ("ANABRANCH_AVAILABILITY_CALLS", "500");
             aws(workspace, "test_availability.py", &[rounds, calls, ("ANABRANCH_AVAILABILITY_JUDGE", "1")])
         },
     },
@@ -77,7 +81,8 @@ const SHOWS: &[Show] = &[
         name: "reshards",
         about: "write pauses while scaling from 1 to 64 to 8 shards and over 100 splits and merges, with kills",
         run: |workspace| {
-            let (reshards, enforce) = (("ANABRANCH_RESHARDS", "100"), ("ANABRANCH_RESHARDS_JUDGE", "1"));
+            let reshards = ("ANABRANCH_RESHARDS", "100");
+            let enforce = ("ANABRANCH_RESHARDS_JUDGE", "1");
             let targets = ("ANABRANCH_RESHARDS_TARGETS", "2,4,8,16,32,64,32,16,8");
             aws(workspace, "test_reshards.py", &[targets, reshards, enforce])
         },
@@ -96,7 +101,8 @@ const SHOWS: &[Show] = &[
         name: "subscribers",
         about: "delivery latency of 50 subscriptions to one shard whose leader is killed",
         run: |workspace| {
-            let (count, enforce) = (("ANABRANCH_SUBSCRIBERS", "50"), ("ANABRANCH_SUBSCRIBERS_JUDGE", "1"));
+            let count = ("ANABRANCH_SUBSCRIBERS", "50");
+            let enforce = ("ANABRANCH_SUBSCRIBERS_JUDGE", "1");
             aws(workspace, "test_subscribers.py", &[count, enforce, ("ANABRANCH_SUBSCRIBED_RECORDS", "300")])
         },
     },

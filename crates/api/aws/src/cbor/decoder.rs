@@ -123,7 +123,8 @@ impl<'b> Decoder<'b> {
 
 /// Converts a half-precision float: 1 sign bit, 5 exponent bits and 10 fraction bits. Source: RFC 8949, appendix D.
 fn from_half(bits: u16) -> f64 {
-    let (exponent, fraction) = (i32::from(bits >> 10 & 0x1f), f64::from(bits & 0x3ff));
+    let exponent = i32::from(bits >> 10 & 0x1f);
+    let fraction = f64::from(bits & 0x3ff);
     let magnitude = match exponent {
         0 => fraction * 2_f64.powi(-24),
         31 if fraction == 0.0 => f64::INFINITY,

@@ -44,7 +44,8 @@ pub(super) async fn serve(backend: &dyn MetricService, call: &Call<'_>, input: &
     let (shown, selections): (Vec<_>, _) = queries.into_iter().filter(|(shown, _)| shown.is_returned).unzip();
     let reply = backend.query_metrics(&call.context, "GetMetricData", Query::Read(selections)).await?;
 
-    let (mut results, mut token) = (Vec::new(), None);
+    let mut results = Vec::new();
+    let mut token = None;
     for (nth, (shown, points)) in shown.iter().zip(reply.points).enumerate().skip(from.map_or(0, |from| from.0)) {
         let first = from.filter(|from| from.0 == nth).map(|from| from.1);
         let mut points = ordered(&points, shown.statistic, is_ascending, first);
@@ -72,7 +73,8 @@ pub(super) async fn serve(backend: &dyn MetricService, call: &Call<'_>, input: &
 fn query<'a>(input: &Input<'a>, (start, end): (Minute, Minute)) -> Result<(Presentation<'a>, Selection), Fault> {
     input.get("Expression").not_served("metric math or Metrics Insights queries")?;
     input.get("AccountId").not_served("linked accounts")?;
-    let (stat, named) = (input.get("MetricStat"), input.get("MetricStat").get("Metric"));
+    let stat = input.get("MetricStat");
+    let named = input.get("MetricStat").get("Metric");
     let metric = metric(named.get("Namespace").text()?, &named)?.under_current_name();
     let shown = Presentation {
         id: input.get("Id").text()?,

@@ -15,7 +15,8 @@ const RESPONSE_BYTES: usize = 4 << 20;
 pub(super) async fn serve(backend: &dyn MetricService, call: &Call<'_>, input: &Input<'_>) -> Result<Value, Fault> {
     input.get("ExtendedStatistics").not_served("percentiles")?;
     let metric = metric(input.get("Namespace").text()?, input)?;
-    let (label, (start, end)) = (metric.name().into(), time_range(input)?);
+    let label = metric.name().into();
+    let (start, end) = time_range(input)?;
     let metric = metric.under_current_name();
     let selection =
         Selection { metric, unit: unit(input)?, splits_units: true, start, end, period_minutes: period(input)? };

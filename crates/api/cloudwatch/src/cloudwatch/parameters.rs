@@ -52,7 +52,8 @@ pub(super) fn period(input: &Input<'_>) -> Result<NonZeroU32, Fault> {
 
 /// Reads the members `StartTime` and `EndTime`. Returns the first minute and the one after the last.
 pub(super) fn time_range(input: &Input<'_>) -> Result<(Minute, Minute), Fault> {
-    let (start, end) = (input.get("StartTime").time()?, input.get("EndTime").time()?);
+    let start = input.get("StartTime").time()?;
+    let end = input.get("EndTime").time()?;
     if start >= end {
         return Err(input.get("StartTime").must("be before EndTime"));
     }

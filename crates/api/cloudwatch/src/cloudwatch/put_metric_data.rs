@@ -32,12 +32,15 @@ pub(super) fn serve(backend: &dyn MetricService, call: &Call<'_>, input: &Input<
 
 /// Returns `None` for a valid datum without samples.
 fn datum(namespace: &str, input: &Input<'_>, now: Timestamp) -> Result<Option<Datum>, Fault> {
-    let (metric, unit) = (metric(namespace, input)?, unit(input)?.unwrap_or_default());
+    let metric = metric(namespace, input)?;
+    let unit = unit(input)?.unwrap_or_default();
     let time = input.get("Timestamp").optional(Input::time)?.unwrap_or(now);
     if time < now.minus(AGE_MAX) || time > now.plus(AHEAD_MAX) {
         return Err(input.get("Timestamp").must("be at most two weeks in the past and two hours in the future"));
     }
-    let (value, values, set) = (input.get("Value"), input.get("Values"), input.get("StatisticValues"));
+    let value = input.get("Value");
+    let values = input.get("Values");
+    let set = input.get("StatisticValues");
     let samples = match (value.is_present(), values.is_present(), set.is_present()) {
         (true, false, false) => vec![Statistics::of(value.number()?, 1.0)],
         (false, true, false) => weighted(&values, &input.get("Counts"))?,
@@ -63,8 +66,10 @@ fn weighted(values: &Input<'_>, counts: &Input<'_>) -> Result<Vec<Statistics>, F
 }
 
 fn statistic_set(input: &Input<'_>) -> Result<Statistics, Fault> {
-    let (count, sum) = (count(&input.get("SampleCount"))?, input.get("Sum").number()?);
-    let (minimum, maximum) = (input.get("Minimum").number()?, input.get("Maximum").number()?);
+    let count = count(&input.get("SampleCount"))?;
+    let sum = input.get("Sum").number()?;
+    let minimum = input.get("Minimum").number()?;
+    let maximum = input.get("Maximum").number()?;
     if minimum > maximum {
         return Err(input.get("Minimum").must("not exceed Maximum"));
     }

@@ -37,7 +37,8 @@ pub(super) fn serve(
         ("SessionToken", token.as_str().into()),
         ("Expiration", Value::Time(session.expires)),
     ]);
-    let (arn, web) = (session.arn(context.region.partition(), context.account), web_identity.as_ref());
+    let arn = session.arn(context.region.partition(), context.account);
+    let web = web_identity.as_ref();
     Ok(Value::map([
         ("Credentials", credentials),
         ("AssumedRoleUser", Value::map([("Arn", arn.as_str().into()), ("AssumedRoleId", user_id(&session))])),

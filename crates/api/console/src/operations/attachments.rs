@@ -58,7 +58,8 @@ pub(crate) async fn list(
     kind: AttachmentKind,
     List { with_details }: List,
 ) -> Result<Vec<AttachmentOut>, ApiError> {
-    let (mut all, mut next_token) = (Vec::new(), None);
+    let mut all = Vec::new();
+    let mut next_token = None;
     loop {
         let request = ListAttachments { next_token, ..ListAttachments::default() };
         let page = match kind {

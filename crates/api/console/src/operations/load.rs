@@ -45,7 +45,8 @@ pub(crate) async fn measure(
     let request = MeasureShardLoad { stream: StreamSelector::by_name(stream.clone()) };
     let mut loads = backend.measure_shard_load(context, request).await?;
     loads.sort_by_key(|load| Reverse(load.per_mille));
-    let (mut output, mut named) = (Vec::with_capacity(loads.len()), 0);
+    let mut output = Vec::with_capacity(loads.len());
+    let mut named = 0;
     for load in loads {
         let is_busy = load.per_mille >= HOT_SHARD_PER_MILLE;
         let mut hot_key = None;

@@ -165,7 +165,8 @@ async fn read_shard(
     let scans = request.keep_last || !request.key.is_empty() || !request.text.is_empty();
     let records_max = if scans { GET_RECORDS_COUNT_MAX } else { request.limit };
     let browse = Browse { stream: request.stream.0.clone(), shard: ShardId(cursor.shard), start, records_max };
-    let (records, children) = Default::default();
+    let records = VecDeque::new();
+    let children = Vec::new();
     let slice = Slice { cursor, records, scanned: 0, matched: 0, until: None, is_at_tip: false, children, error: None };
     match backend.browse(context, browse).await {
         Ok(browsed) => Ok(select(request, slice, &browsed)),
@@ -176,21 +177,24 @@ async fn read_shard(
 
 /// Fills an empty `slice` with the matching records, and moves its cursor behind the examined ones.
 fn select(request: &ReadRecords, mut slice: Slice, browsed: &Browsed) -> Slice {
-    let (shard, text) = (slice.cursor.shard, Finder::new(&request.text));
+    let shard = slice.cursor.shard;
+    let text = Finder::new(&request.text);
     let cursor = |counter: Counter, part| Cursor { shard, start: Start::Counter(counter.bits().to_string()), part };
     let users = browsed.records.iter().enumerate().flat_map(|(nth, record)| {
         let first_part = if nth == 0 { slice.cursor.part } else { 0 };
         let users = user_records(record, browsed.range).into_iter();
         users.filter(move |user| user.part.is_none_or(|part| part >= first_part)).map(move |user| (record, user))
     });
-    let (mut kept, mut stop) = (VecDeque::new(), None);
+    let mut kept = VecDeque::new();
+    let mut stop = None;
     let mut content_bytes_left = SEARCHED_CONTENT_BYTES / request.cursors.len();
     for (record, user) in users {
         if (kept.len() == request.limit && !request.keep_last) || content_bytes_left == 0 {
             stop = Some(cursor(record.sequence_number.counter, user.part.unwrap_or(0)));
             break;
         }
-        (slice.scanned, slice.until) = (slice.scanned + 1, Some(record.arrival.as_millis()));
+        slice.scanned += 1;
+        slice.until = Some(record.arrival.as_millis());
         if !request.key.is_empty() && *user.key != *request.key {
             continue;
         }

@@ -65,7 +65,9 @@ pub(crate) async fn get(
     let started = now.minus(call.env.clock.monotonic().since_start()).as_millis();
     let mut traffic = Traffic { now: now.as_millis(), started, total: Series::new(), streams: BTreeMap::new() };
     for sources in sources.chunks(SELECTIONS_MAX) {
-        let (unit, splits_units, period_minutes) = (None, false, NonZeroU32::MIN);
+        let unit = None;
+        let splits_units = false;
+        let period_minutes = NonZeroU32::MIN;
         let select = |metric| Selection { metric, unit, splits_units, start, end, period_minutes };
         let query = Query::Read(sources.iter().map(|source| select(source.2.clone())).collect());
         let reply = backend.query_metrics(&call.context, "GetMetricData", query).await?;

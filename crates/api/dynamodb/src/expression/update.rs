@@ -13,7 +13,8 @@ use crate::error::{Result, invalid};
 
 impl Parser<'_, '_> {
     pub fn updates(&mut self) -> Result<Vec<Update>> {
-        let (mut updates, mut seen) = (Vec::new(), Vec::new());
+        let mut updates = Vec::new();
+        let mut seen = Vec::new();
         while let Some(clause) = ["SET", "REMOVE", "ADD", "DELETE"].into_iter().find(|clause| self.accept(clause)) {
             if seen.contains(&clause) {
                 return Err(invalid!("The \"{clause}\" section can only be used once in an update expression;"));
@@ -42,7 +43,8 @@ impl Parser<'_, '_> {
     fn sum(&mut self) -> Result<Term> {
         let left = self.term()?;
         let Some(operator) = ["+", "-"].into_iter().find(|operator| self.accept(operator)) else { return Ok(left) };
-        let (a, b) = (typed(operator, left, ValueType::Number)?, typed(operator, self.term()?, ValueType::Number)?);
+        let a = typed(operator, left, ValueType::Number)?;
+        let b = typed(operator, self.term()?, ValueType::Number)?;
         Ok(if operator == "+" { Term::Plus(a, b) } else { Term::Minus(a, b) })
     }
 

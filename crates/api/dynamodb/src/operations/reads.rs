@@ -20,7 +20,8 @@ pub(super) fn get_item(params: &mut Params, scope: &Scope) -> Result<Plan> {
 
 pub(super) fn transact_get_items(params: &mut Params, scope: &Scope) -> Result<Plan> {
     skip_statistics(params)?;
-    let (mut gets, mut budget) = (Vec::new(), CopyBudget::default());
+    let mut gets = Vec::new();
+    let mut budget = CopyBudget::default();
     for part in params.list::<Params>("TransactItems", 1..=MAX_TRANSACTION_ITEMS)? {
         gets.push(part.read(|part| part.required::<Params>("Get"))?.read(|part| get(part, scope, &mut budget))?);
     }
@@ -34,7 +35,8 @@ pub(super) fn transact_get_items(params: &mut Params, scope: &Scope) -> Result<P
 pub(super) fn batch_get_item(params: &mut Params, scope: &Scope) -> Result<Plan> {
     skip_statistics(params)?;
     let requests: BTreeMap<String, Json> = params.required("RequestItems")?;
-    let (mut gets, mut budget) = (Vec::new(), CopyBudget::default());
+    let mut gets = Vec::new();
+    let mut budget = CopyBudget::default();
     for (table, request) in &requests {
         let table = scope.resolve(table)?;
         Params::from_json(request.clone(), "RequestItems")?.read(|request| {
@@ -54,7 +56,9 @@ pub(super) fn batch_get_item(params: &mut Params, scope: &Scope) -> Result<Plan>
 /// Assigns the results to their tables, and returns the requests that have no result as they were sent.
 fn render_batch(requests: BTreeMap<String, Json>, response: Response) -> Option<Output> {
     let Response::Items(items) = response else { return None };
-    let (mut results, mut responses, mut unprocessed) = (items.into_iter(), Vec::new(), Vec::new());
+    let mut results = items.into_iter();
+    let mut responses = Vec::new();
+    let mut unprocessed = Vec::new();
     for (table, mut request) in requests {
         let keys = request.get_mut("Keys")?.as_array_mut()?;
         let found: Vec<_> = results.by_ref().take(keys.len()).collect();

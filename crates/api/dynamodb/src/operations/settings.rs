@@ -29,7 +29,8 @@ pub(super) fn list_tags_of_resource(params: &mut Params, scope: &Scope) -> Resul
 pub(super) fn update_time_to_live(params: &mut Params, scope: &Scope) -> Result<Plan> {
     let table = scope.table(params)?;
     params.required::<Params>("TimeToLiveSpecification")?.read(|params| {
-        let (attribute, enabled) = (params.text("AttributeName", 1..=255)?, params.required("Enabled")?);
+        let attribute = params.text("AttributeName", 1..=255)?;
+        let enabled = params.required("Enabled")?;
         let echo = json!({"TimeToLiveSpecification": {"AttributeName": attribute, "Enabled": enabled}});
         Ok(change(table, TableChange::TimeToLive(attribute, enabled), |_| echo))
     })

@@ -36,7 +36,8 @@ pub(super) fn create_table(params: &mut Params, scope: &Scope) -> Result<Plan> {
 
 pub(super) fn update_table(params: &mut Params, scope: &Scope) -> Result<Plan> {
     skip_unsupported(params)?;
-    let (table, types) = (scope.table(params)?, attribute_types(params)?);
+    let table = scope.table(params)?;
+    let types = attribute_types(params)?;
     let mut changes =
         Vec::from_iter(params.optional("DeletionProtectionEnabled")?.map(TableChange::DeletionProtection));
     let must_be_provisioned =

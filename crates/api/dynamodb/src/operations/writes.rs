@@ -47,7 +47,8 @@ pub(super) fn batch_write_item(params: &mut Params, scope: &Scope) -> Result<Pla
 pub(super) fn transact_write_items(params: &mut Params, scope: &Scope) -> Result<Plan> {
     skip_statistics(params)?;
     let token = params.if_present("ClientRequestToken", |params, name| params.text(name, 1..=36))?;
-    let (mut writes, mut budget) = (Vec::new(), CopyBudget::default());
+    let mut writes = Vec::new();
+    let mut budget = CopyBudget::default();
     for part in params.list::<Params>("TransactItems", 1..=MAX_TRANSACTION_ITEMS)? {
         let (kind, part) = part.into_variant::<Params>("TransactWriteItem")?;
         for (needs, expression) in [("Update", "UpdateExpression"), ("ConditionCheck", "ConditionExpression")] {

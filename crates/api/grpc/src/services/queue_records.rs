@@ -102,7 +102,8 @@ fn duration_in(
     range: RangeInclusive<Duration>,
     field: &str,
 ) -> Result<Duration, CallError> {
-    let (least, most) = (range.start().as_secs(), range.end().as_secs());
+    let least = range.start().as_secs();
+    let most = range.end().as_secs();
     let span = span.filter(|span| span.seconds >= 0).and_then(|span| Duration::try_from(span).ok());
     let span = span.filter(|span| range.contains(span));
     span.ok_or_else(|| CallError::field(field, &format!("must be from {least} to {most} seconds")))

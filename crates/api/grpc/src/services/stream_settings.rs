@@ -14,7 +14,8 @@ pub(super) async fn increase_stream_retention_period(
     call: &Call,
     request: IncreaseStreamRetentionPeriodRequest,
 ) -> Result<IncreaseStreamRetentionPeriodResponse, CallError> {
-    let (stream, hours) = (wire::stream_in(request.stream)?, wire::hours_in(request.retention)?);
+    let stream = wire::stream_in(request.stream)?;
+    let hours = wire::hours_in(request.retention)?;
     let input = IncreaseStreamRetentionPeriod { stream, hours };
     call.service.increase_stream_retention_period(&call.context(), input).await?;
     Ok(IncreaseStreamRetentionPeriodResponse {})
@@ -24,7 +25,8 @@ pub(super) async fn decrease_stream_retention_period(
     call: &Call,
     request: DecreaseStreamRetentionPeriodRequest,
 ) -> Result<DecreaseStreamRetentionPeriodResponse, CallError> {
-    let (stream, hours) = (wire::stream_in(request.stream)?, wire::hours_in(request.retention)?);
+    let stream = wire::stream_in(request.stream)?;
+    let hours = wire::hours_in(request.retention)?;
     let input = DecreaseStreamRetentionPeriod { stream, hours };
     call.service.decrease_stream_retention_period(&call.context(), input).await?;
     Ok(DecreaseStreamRetentionPeriodResponse {})
@@ -45,7 +47,8 @@ pub(super) async fn update_stream_limits(
     call: &Call,
     request: UpdateStreamLimitsRequest,
 ) -> Result<UpdateStreamLimitsResponse, CallError> {
-    let (stream, limits) = (wire::stream_in(request.stream)?, wire::stream_limits_in(request.limits)?);
+    let stream = wire::stream_in(request.stream)?;
+    let limits = wire::stream_limits_in(request.limits)?;
     call.service.update_stream_limits(&call.context(), UpdateStreamLimits { stream, limits }).await?;
     Ok(UpdateStreamLimitsResponse {})
 }
@@ -88,7 +91,8 @@ pub(super) async fn start_stream_encryption(
     call: &Call,
     request: StartStreamEncryptionRequest,
 ) -> Result<StartStreamEncryptionResponse, CallError> {
-    let (stream, key) = (wire::stream_in(request.stream)?, wire::kms_key_in(&request.key_id)?);
+    let stream = wire::stream_in(request.stream)?;
+    let key = wire::kms_key_in(&request.key_id)?;
     call.service.start_stream_encryption(&call.context(), StartStreamEncryption { stream, key }).await?;
     Ok(StartStreamEncryptionResponse {})
 }
@@ -97,7 +101,8 @@ pub(super) async fn stop_stream_encryption(
     call: &Call,
     request: StopStreamEncryptionRequest,
 ) -> Result<StopStreamEncryptionResponse, CallError> {
-    let (stream, key) = (wire::stream_in(request.stream)?, wire::kms_key_in(&request.key_id)?);
+    let stream = wire::stream_in(request.stream)?;
+    let key = wire::kms_key_in(&request.key_id)?;
     call.service.stop_stream_encryption(&call.context(), StopStreamEncryption { stream, key }).await?;
     Ok(StopStreamEncryptionResponse {})
 }
@@ -106,10 +111,12 @@ pub(super) async fn enable_enhanced_monitoring(
     call: &Call,
     request: EnableEnhancedMonitoringRequest,
 ) -> Result<EnableEnhancedMonitoringResponse, CallError> {
-    let (stream, metrics) = (wire::stream_in(request.stream)?, wire::metrics_in(&request.metrics)?);
+    let stream = wire::stream_in(request.stream)?;
+    let metrics = wire::metrics_in(&request.metrics)?;
     let input = EnableEnhancedMonitoring { stream, metrics };
     let changed = call.service.enable_enhanced_monitoring(&call.context(), input).await?;
-    let (before, after) = (wire::metrics_out(changed.before), wire::metrics_out(changed.after));
+    let before = wire::metrics_out(changed.before);
+    let after = wire::metrics_out(changed.after);
     Ok(EnableEnhancedMonitoringResponse { before, after })
 }
 
@@ -117,9 +124,11 @@ pub(super) async fn disable_enhanced_monitoring(
     call: &Call,
     request: DisableEnhancedMonitoringRequest,
 ) -> Result<DisableEnhancedMonitoringResponse, CallError> {
-    let (stream, metrics) = (wire::stream_in(request.stream)?, wire::metrics_in(&request.metrics)?);
+    let stream = wire::stream_in(request.stream)?;
+    let metrics = wire::metrics_in(&request.metrics)?;
     let input = DisableEnhancedMonitoring { stream, metrics };
     let changed = call.service.disable_enhanced_monitoring(&call.context(), input).await?;
-    let (before, after) = (wire::metrics_out(changed.before), wire::metrics_out(changed.after));
+    let before = wire::metrics_out(changed.before);
+    let after = wire::metrics_out(changed.after);
     Ok(DisableEnhancedMonitoringResponse { before, after })
 }

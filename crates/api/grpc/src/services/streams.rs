@@ -47,7 +47,8 @@ pub(super) async fn delete_stream(
     call: &Call,
     request: DeleteStreamRequest,
 ) -> Result<DeleteStreamResponse, CallError> {
-    let (stream, enforce_consumer_deletion) = (wire::stream_in(request.stream)?, request.enforce_consumer_deletion);
+    let stream = wire::stream_in(request.stream)?;
+    let enforce_consumer_deletion = request.enforce_consumer_deletion;
     call.service.delete_stream(&call.context(), DeleteStream { stream, enforce_consumer_deletion }).await?;
     Ok(DeleteStreamResponse {})
 }

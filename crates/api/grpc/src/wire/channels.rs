@@ -17,7 +17,8 @@ pub(crate) fn create_in(
     request: proto::CreateChannelRequest,
     context: &RequestContext,
 ) -> Result<CreateChannel, CallError> {
-    let (name, stream) = (consumer_name_in(&request.name, "name")?, stream_in(request.stream)?);
+    let name = consumer_name_in(&request.name, "name")?;
+    let stream = stream_in(request.stream)?;
     let settings = settings_in(request.settings.unwrap_or_default(), context);
     let settings = settings.map_err(|error| error.within("settings"))?;
     Ok(CreateChannel { name, stream, settings, tags: tags_in(request.tags)? })

@@ -60,7 +60,9 @@ impl Authorization {
     fn read_header(parts: &Parts, text: &str) -> Result<Self, ApiError> {
         let (algorithm, rest) = text.trim().split_once(' ').unwrap_or((text.trim(), ""));
         let find = |name| header_field(rest, name);
-        let (credential, signature, signed) = (find("Credential"), find("Signature"), find("SignedHeaders"));
+        let credential = find("Credential");
+        let signature = find("Signature");
+        let signed = find("SignedHeaders");
         let dated = match header(parts, "x-amz-date")? {
             Some(date) => Some((date, "x-amz-date")),
             None => header(parts, DATE.as_str())?.map(|date| (date, "date")),

@@ -41,7 +41,8 @@ impl Verifier {
             if expected.is_none() && access_key.starts_with("ASIA") && parts.headers.contains_key(session::TOKEN_HEADER)
             {
                 let (temporary, opened) = session::open(&**credentials, access_key, parts, &Query::read(""), now)?;
-                (expected, session) = (Some(temporary), Some(opened));
+                expected = Some(temporary);
+                session = Some(opened);
             }
             // Digests have one length, so the comparison does not reveal the secret's length either.
             let expected_digest = digest(&SHA256, expected.as_ref().map_or(&[], |secret| secret.as_bytes()));

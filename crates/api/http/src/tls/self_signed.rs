@@ -14,7 +14,8 @@ const CERTIFICATE_MODE: u32 = 0o644;
 /// Returns the paths of the certificate and key, and generates both if either is missing. The certificate is written
 /// last, so a key without a certificate has never been used.
 pub(super) fn ensure(directory: &Path, names: &[String], required: &[TlsName]) -> Result<(PathBuf, PathBuf), TlsError> {
-    let (certificate, key) = (directory.join(TlsIdentity::SELF_SIGNED_CERTIFICATE), directory.join(KEY));
+    let certificate = directory.join(TlsIdentity::SELF_SIGNED_CERTIFICATE);
+    let key = directory.join(KEY);
     if certificate.exists() && key.exists() {
         let chain = read_certificates(&certificate)?;
         if let Some(name) = required.iter().find(|name| !chain.iter().any(|certificate| name.is_in(certificate))) {

@@ -48,7 +48,8 @@ impl MemoryBudget {
     pub fn wait_for_client(&self, bytes: usize, cancel: CancellationToken) -> ClientWait {
         let position = self.shared.next_position.fetch_add(1, Ordering::Relaxed);
         let size = Arc::new(Mutex::new(TransferSize { bytes, grown_at: None }));
-        let (reader, address) = (self.reader.clone(), self.address);
+        let reader = self.reader.clone();
+        let address = self.address;
         let transfer = Transfer { since: Instant::now(), size: Arc::clone(&size), cancel, reader, address };
         self.shared.transfers.lock().insert((self.holder.clone(), position), transfer);
         ClientWait { budget: self.clone(), position, size }

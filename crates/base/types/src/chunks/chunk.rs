@@ -89,9 +89,11 @@ impl<'a> Chunk<'a> {
         &mut self,
         mut accept: impl FnMut(&RecordRef<'a>) -> bool,
     ) -> Result<Option<CheckedChunk<'a>>, InvalidChunk> {
-        let (whole, mut counted_bytes) = (*self, 0);
+        let whole = *self;
+        let mut counted_bytes = 0;
         while self.count > 0 {
-            let (RecordMark { counter, arrival }, mut rest) = (self.first, self.records);
+            let RecordMark { counter, arrival } = self.first;
+            let mut rest = self.records;
             let partition_key = if self.is_encrypted { None } else { Some(string(&mut rest)?) };
             let record = RecordRef { counter, arrival, partition_key, data: string(&mut rest)? };
             if self.count == 1 && !rest.is_empty() {
@@ -101,7 +103,9 @@ impl<'a> Chunk<'a> {
                 break;
             }
             counted_bytes += record.counted_bytes();
-            (self.first.counter, self.count, self.records) = (counter.next(), self.count - 1, rest);
+            self.first.counter = counter.next();
+            self.count -= 1;
+            self.records = rest;
         }
         let records = &whole.records[..whole.records.len() - self.records.len()];
         let chunk = Chunk { count: whole.count - self.count, records, ..whole };

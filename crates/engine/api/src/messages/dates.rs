@@ -10,15 +10,18 @@ const CYCLE_SECONDS: u64 = 146_097 * 86_400;
 /// `Thu Jan 22 01:22:02 UTC 2015`, as Java's `Date` prints.
 pub(super) fn java_date(at: Timestamp) -> String {
     let (year, date) = year_and_date(at);
-    let (weekday, month, (hour, minute, second)) =
-        (date.weekday().to_string(), date.month().to_string(), date.as_hms());
+    let weekday = date.weekday().to_string();
+    let month = date.month().to_string();
+    let (hour, minute, second) = date.as_hms();
     format!("{weekday:.3} {month:.3} {:02} {hour:02}:{minute:02}:{second:02} UTC {year}", date.day())
 }
 
 /// `2015-01-22T01:22:02Z`, as Java's `Instant` prints: with milliseconds where there are any.
 pub(super) fn iso_date(at: Timestamp) -> String {
     let (year, date) = year_and_date(at);
-    let (month, day, (hour, minute, second)) = (u8::from(date.month()), date.day(), date.as_hms());
+    let month = u8::from(date.month());
+    let day = date.day();
+    let (hour, minute, second) = date.as_hms();
     let date = format!("{year}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}");
     match at.as_millis() % 1000 {
         0 => format!("{date}Z"),

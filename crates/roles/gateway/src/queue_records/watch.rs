@@ -68,8 +68,8 @@ impl Watch {
         }
         let view = gateway.view.load();
         watches.retain(|(key, _), _| view.map.attachment(AttachmentId(key.id)).is_some());
-        let (turn, slots, changed) = Default::default();
-        Arc::clone(watches.entry((key, kind)).or_insert(Arc::new(Watch { key, kind, turn, slots, changed })))
+        let new = Watch { key, kind, turn: Default::default(), slots: Mutex::default(), changed: Notify::new() };
+        Arc::clone(watches.entry((key, kind)).or_insert(Arc::new(new)))
     }
 
     /// Waits for a group with visible records, and deducts `records` from its estimate. Cancel-safe.

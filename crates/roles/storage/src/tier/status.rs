@@ -82,8 +82,16 @@ pub(super) struct Status {
 
 impl Status {
     pub fn new(env: Env) -> Self {
-        let (is_confirmed, presence, suspects, unadopted_until, failures, unreadable, stalled) = Default::default();
-        Status { is_confirmed, presence, suspects, unadopted_until, failures, unreadable, stalled, env }
+        Status {
+            is_confirmed: AtomicBool::new(false),
+            presence: Mutex::default(),
+            suspects: Mutex::default(),
+            unadopted_until: Mutex::default(),
+            failures: Mutex::default(),
+            unreadable: Mutex::default(),
+            stalled: Mutex::default(),
+            env,
+        }
     }
 
     fn now(&self) -> Monotonic {

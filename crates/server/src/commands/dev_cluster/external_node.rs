@@ -18,7 +18,9 @@ const UNRESPONSIVE_MAX: Duration = Duration::from_secs(20);
 
 /// Sends an event once the node of `plan` is ready, has exited or is unresponsive.
 pub(super) fn watch(plan: &NodePlan, events: &mpsc::Sender<Event>, env: &Env) {
-    let (plan, events, task_env) = (plan.clone(), events.clone(), env.clone());
+    let plan = plan.clone();
+    let events = events.clone();
+    let task_env = env.clone();
     env.tasks.spawn("external-node", OnFailure::Log, async move {
         let event = wait(&plan, &task_env).await;
         // The receiver is gone if the parent is exiting.

@@ -15,7 +15,9 @@ const VOTERS: usize = 3;
 
 /// Sends an event once every group on the `first` of `nodes` nodes has all its voters.
 pub(super) fn watch(first: &NodePlan, nodes: usize, events: &mpsc::Sender<Event>, env: &Env) {
-    let (first, events, task_env) = (first.clone(), events.clone(), env.clone());
+    let first = first.clone();
+    let events = events.clone();
+    let task_env = env.clone();
     let voters = if nodes < VOTERS { 1 } else { VOTERS };
     env.tasks.spawn("replicas", OnFailure::Log, async move {
         loop {

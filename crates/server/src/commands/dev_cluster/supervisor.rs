@@ -55,7 +55,8 @@ enum Next {
 impl Supervisor {
     pub(super) fn new(plan: ClusterPlan, env: Env) -> Self {
         let (sender, events) = mpsc::channel(EVENTS_MAX);
-        let (children, ready) = (BTreeMap::new(), BTreeMap::new());
+        let children = BTreeMap::new();
+        let ready = BTreeMap::new();
         Supervisor { plan, env, sender, events, children, ready, streams_assigned: false, has_started: false }
     }
 

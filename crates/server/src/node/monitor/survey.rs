@@ -146,7 +146,8 @@ impl Survey {
         let leaderless: Vec<_> = leaderless.collect();
         let healthy = |group: &Group| group.members().filter(|member| self.is_healthy(group, member)).count();
         let shortage = |group: &Group| {
-            let (healthy, wanted) = (healthy(group), members_wanted(map, &PlacementOptions::default(), group).max(1));
+            let healthy = healthy(group);
+            let wanted = members_wanted(map, &PlacementOptions::default(), group).max(1);
             (healthy < wanted)
                 .then(|| format!("{} has {healthy} of {wanted} healthy replicas", describe_group(group.id)))
         };

@@ -49,9 +49,11 @@ impl Credentials {
             .with_custom_certificate_verifier(Arc::new(servers))
             .with_client_auth_cert(chain.clone(), key)?;
         let expiry = report_expiry("peer", &chain);
-        (server.alpn_protocols, client.alpn_protocols) = (vec![b"h2".to_vec()], vec![b"h2".to_vec()]);
+        server.alpn_protocols = vec![b"h2".to_vec()];
+        client.alpn_protocols = vec![b"h2".to_vec()];
         // A resumed session would accept a certificate that has expired in the meantime.
-        (server.send_tls13_tickets, client.resumption) = (0, Resumption::disabled());
+        server.send_tls13_tickets = 0;
+        client.resumption = Resumption::disabled();
         Ok(Credentials { client: Arc::new(client), server: Arc::new(server), expiry, rejection })
     }
 }

@@ -73,7 +73,8 @@ impl FailureLog {
     }
 
     fn is_new(&self, peer: (Direction, SocketAddr), remedy: &'static str) -> bool {
-        let (mut logged, now) = (self.logged.lock(), self.clock.monotonic());
+        let mut logged = self.logged.lock();
+        let now = self.clock.monotonic();
         if logged.iter().any(|logged| logged.peer == peer && logged.remedy == remedy) {
             return false;
         }

@@ -65,7 +65,8 @@ impl Watched {
         if report.counts == self.logged || self.logged_at.is_some_and(|at| now < at + interval) {
             return None;
         }
-        (self.logged_at, self.culprits) = (Some(now), culprits);
+        self.logged_at = Some(now);
+        self.culprits = culprits;
         let before = std::mem::replace(&mut self.logged, report.counts);
         Some(std::array::from_fn(|kind| report.counts[kind] - before[kind]))
     }
@@ -101,7 +102,8 @@ fn log(report: &PoolReport, [shortened, rejected, evicted]: [u64; 3], age: Durat
     let named = report.largest.iter().filter(|one| one.amount >= report.largest[0].amount / NEGLIGIBLE_DIVISOR);
     let largest = Vec::from_iter(named.map(|holding| describe(holding, report.unit, map))).join(", ");
     let slow_reader = report.slow_reader.as_ref().map(|reader| name(&reader.holder, map) + &origin(reader));
-    let (pool, seconds_ago) = (report.name, age.as_secs());
+    let pool = report.name;
+    let seconds_ago = age.as_secs();
     tracing::warn!(pool, seconds_ago, shortened, rejected, evicted, largest, slow_reader, "a shared pool is short");
 }
 

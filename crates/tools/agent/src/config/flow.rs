@@ -196,7 +196,8 @@ fn option_name(option: &mut Section) -> Result<OptionName, String> {
 }
 
 fn single_line(option: &mut Section) -> Result<Converter, String> {
-    let (mut trim, mut separator) = (true, "");
+    let mut trim = true;
+    let mut separator = "";
     for name in option.texts("parseOptions")?.unwrap_or_default() {
         match name.as_str() {
             "NO_TRIM" => trim = false,

@@ -63,7 +63,8 @@ impl Delimited {
             Syntax::Csv(delimiter, reader) => read_row(reader, row.as_bytes(), *delimiter)?,
             Syntax::Pattern(pattern) => ByteRecord::from(pattern.split(row)?),
         };
-        let (found, expected) = (values.len(), self.names.len());
+        let found = values.len();
+        let expected = self.names.len();
         let filled = (0..found).rfind(|index| !values[*index].is_empty()).map_or(0, |last| last + 1);
         if found < expected || filled > expected {
             notes.push(Problem::FieldCount { found, expected });
@@ -81,7 +82,8 @@ fn read_row(reader: &mut Reader<Cursor<Vec<u8>>>, row: &[u8], delimiter: u8) -> 
         Quotes::Malformed => return Err(Problem::InvalidCsv("text follows the closing quote of a field")),
     }
     *reader.get_mut() = Cursor::new(row.to_vec());
-    let (mut values, mut next) = (ByteRecord::new(), ByteRecord::new());
+    let mut values = ByteRecord::new();
+    let mut next = ByteRecord::new();
     let read = reader.seek_raw(SeekFrom::Start(0), Position::new()).and_then(|()| reader.read_byte_record(&mut values));
     let more = read.and_then(|_| reader.read_byte_record(&mut next));
     *reader.get_mut() = Cursor::default();

@@ -176,7 +176,8 @@ impl<'text> Translator<'text> {
     }
 
     fn group(&mut self) -> Result<Option<Part>, String> {
-        let (outer_flags, outer) = (self.source.flags, self.within);
+        let outer_flags = self.source.flags;
+        let outer = self.within;
         let mut name = None;
         let open = match ["?:", "?=", "?!", "?<=", "?<!", "?>"].into_iter().find(|open| self.source.eat(open)) {
             Some(open) => open,
@@ -206,7 +207,8 @@ impl<'text> Translator<'text> {
         if !self.source.eat(")") {
             return Err("a `(` is not closed".to_owned());
         }
-        (self.source.flags, self.within) = (outer_flags, outer);
+        self.source.flags = outer_flags;
+        self.within = outer;
         if open.is_empty() {
             self.groups[number - 1].can_be_empty = Some(can_be_empty);
         }

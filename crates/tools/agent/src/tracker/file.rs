@@ -108,9 +108,15 @@ impl TrackedFile {
 
     /// Continues in `content`, at the same positions.
     pub fn attach(&mut self, listed: &Listed, content: Content, now: Monotonic) -> io::Result<()> {
-        (self.saved.gzip_trailer, self.saved.id, self.saved.size) = (content.gzip_trailer()?, listed.id, 0);
-        (self.content, self.stamp, self.covered) = (Some(content), Stamp::default(), None);
-        (self.changed_at, self.exhausted, self.reported) = (now, None, false);
+        self.saved.gzip_trailer = content.gzip_trailer()?;
+        self.saved.id = listed.id;
+        self.saved.size = 0;
+        self.content = Some(content);
+        self.stamp = Stamp::default();
+        self.covered = None;
+        self.changed_at = now;
+        self.exhausted = None;
+        self.reported = false;
         self.locate(Some(listed), now);
         self.refresh(now, false)
     }
@@ -125,7 +131,8 @@ impl TrackedFile {
                 }
                 self.saved.name.clone_from(&listed.name);
                 self.path.clone_from(&listed.path);
-                (self.presence, self.selected) = (Presence::Listed, listed.selection != Selection::Other);
+                self.presence = Presence::Listed;
+                self.selected = listed.selection != Selection::Other;
                 self.saved.directory = Some(listed.directory);
                 self.saved.rotated = listed.rotated || listed.name != self.saved.first_name;
             }
@@ -168,7 +175,8 @@ impl TrackedFile {
     }
 
     pub fn close(&mut self) {
-        (self.content, self.permit) = (None, None);
+        self.content = None;
+        self.permit = None;
     }
 
     /// Compares another file with what was seen of this one. With `bounded`, this one cannot have grown since.
@@ -219,7 +227,10 @@ impl TrackedFile {
         if stamp.size < self.stamp.size || !self.is_intact()? {
             self.lose_content(now);
         } else if stamp != self.stamp {
-            (self.stamp, self.saved.size, self.changed_at, self.exhausted) = (stamp, stamp.size, now, None);
+            self.stamp = stamp;
+            self.saved.size = stamp.size;
+            self.changed_at = now;
+            self.exhausted = None;
             self.extend_known(last_line);
             self.saved.modified.get_or_insert(stamp.modified);
         }
@@ -252,7 +263,9 @@ impl TrackedFile {
 
     pub fn lose_content(&mut self, now: Monotonic) {
         self.close();
-        (self.presence, self.changed_at, self.reported) = (Presence::Truncated, now, false);
+        self.presence = Presence::Truncated;
+        self.changed_at = now;
+        self.reported = false;
     }
 
     pub fn unchanged_for(&self, now: Monotonic) -> Duration {

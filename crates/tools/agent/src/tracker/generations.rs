@@ -68,7 +68,9 @@ impl TrackedFile {
     /// Lets the next scan select the generations that were written since `time`.
     pub(super) fn assume_empty_at(&mut self, time: i64) {
         // A write within the same tick of the file system's clock must count as a change.
-        (self.saved.almost_empty, self.saved.modified, self.last_scan) = (true, Some(time.saturating_sub(1)), None);
+        self.saved.almost_empty = true;
+        self.saved.modified = Some(time.saturating_sub(1));
+        self.last_scan = None;
     }
 }
 
@@ -88,7 +90,8 @@ impl Rotation {
             }
             true => return None,
         };
-        let (form, directory) = (Form::of(&origin, &saved.name)?, names::directory(&saved.name).to_owned());
+        let form = Form::of(&origin, &saved.name)?;
+        let directory = names::directory(&saved.name).to_owned();
         Some(Rotation { key: file.key, origin, directory, form: Some(form), since: saved.modified?, watched: None })
     }
 
@@ -98,10 +101,12 @@ impl Rotation {
         let saved = Some(&file.saved).filter(|saved| hides || (file.presence == Presence::Stored && !saved.rotated))?;
         let watched = file.last_scan.filter(|_| hides).map(|(at, head)| {
             // The file was modified since the last scan, which dates that scan on the clock of its file system.
-            let (elapsed, modified_max) = (now.saturating_sub(at).as_nanos() as i64, file.stamp.modified);
+            let elapsed = now.saturating_sub(at).as_nanos() as i64;
+            let modified_max = file.stamp.modified;
             HiddenCopy { born_min: modified_max.saturating_sub(elapsed + OVERLAP_NANOS), modified_max, head }
         });
-        let (origin, directory) = (saved.first_name.clone(), names::directory(&saved.first_name).to_owned());
+        let origin = saved.first_name.clone();
+        let directory = names::directory(&saved.first_name).to_owned();
         Some(Rotation { key: file.key, origin, directory, form: None, since: saved.modified?, watched })
     }
 
@@ -112,7 +117,8 @@ impl Rotation {
         {
             return false;
         }
-        let (directory, added) = (names::directory(&listed.name), || addition(&self.origin, &listed.name));
+        let directory = names::directory(&listed.name);
+        let added = || addition(&self.origin, &listed.name);
         match &self.form {
             Some(form) => {
                 (directory == self.directory || self.continues_in(directory))

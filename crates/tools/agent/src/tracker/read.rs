@@ -21,9 +21,11 @@ impl TrackedFile {
         if content.is_compressed() {
             position.cursor.state = State::Finished;
         } else {
-            let (encoding, mut scanned) = (Encoding::of(content.start()?), 0);
+            let encoding = Encoding::of(content.start()?);
+            let mut scanned = 0;
             // The offset after the last LF and their number, and the same for CR.
-            let (mut lf, mut cr) = ((0, 0), (0, 0));
+            let mut lf = (0, 0);
+            let mut cr = (0, 0);
             while scanned < size {
                 let raw = content.read(scanned, (size - scanned).min(READ_BYTES as u64) as usize)?;
                 let (text, _) = encoding.decode(&raw, false);
@@ -42,7 +44,8 @@ impl TrackedFile {
             }
             position.tail = Fingerprint::of(&content.before(position.cursor.offset)?.unwrap_or_default());
         }
-        (self.read, self.saved.acknowledged) = (position, position);
+        self.read = position;
+        self.saved.acknowledged = position;
         self.extend_known(self.read_mark());
         Ok(())
     }
@@ -64,19 +67,24 @@ impl TrackedFile {
         if self.content.is_some() {
             self.refresh(now, false)?;
         }
-        let (from, end) = (self.read, self.end(settings, now));
+        let from = self.read;
+        let end = self.end(settings, now);
         if self.exhausted == Some(end) || self.bytes_after(from) == 0 {
             self.exhausted = Some(end);
             return Ok(None);
         }
         // Each read includes the bytes before the cursor, to detect a truncation since the last check.
         let overlap = from.cursor.offset.min(FINGERPRINT_BYTES as u64) as usize;
-        let (base, mut len) = (from.cursor.offset - overlap as u64, READ_BYTES);
+        let base = from.cursor.offset - overlap as u64;
+        let mut len = READ_BYTES;
         loop {
             let Some(content) = self.open()? else { return Ok(None) };
-            let (encoding, bytes) = (Encoding::of(content.start()?), content.read(base, overlap + len)?);
-            let (compressed, at_end) = (content.is_compressed(), bytes.len() < overlap + len);
-            let (corrupt, size) = (content.corruption().is_some(), base + bytes.len() as u64);
+            let encoding = Encoding::of(content.start()?);
+            let bytes = content.read(base, overlap + len)?;
+            let compressed = content.is_compressed();
+            let at_end = bytes.len() < overlap + len;
+            let corrupt = content.corruption().is_some();
+            let size = base + bytes.len() as u64;
             if bytes.len() < overlap || Fingerprint::of(&bytes[..overlap]) != from.tail || !self.is_intact()? {
                 self.lose_content(now);
                 return Ok(None);
@@ -120,7 +128,8 @@ impl TrackedFile {
         raw: &[u8],
         end: End,
     ) -> Option<(Position, Vec<Entry>)> {
-        let (from, start) = (self.read, self.read.cursor.offset);
+        let from = self.read;
+        let start = self.read.cursor.offset;
         let attempt = |cut: &Cut| {
             let raw = raw.get(..usize::try_from(cut.offset.checked_sub(start)?).ok()?)?;
             Some(split(&settings.splitter, encoding, from, raw, cut.end)).filter(|(to, _)| to.cursor != from.cursor)

@@ -99,7 +99,8 @@ impl FileCheckpoint {
 
     /// Unacknowledged records may now be stored twice, but no new record can be taken for a resend.
     pub(super) fn renew_writer(&mut self) {
-        (self.writers, self.cuts) = (vec![Span { from: 0, writer: OsRandom.u128() }], Vec::new());
+        self.writers = vec![Span { from: 0, writer: OsRandom.u128() }];
+        self.cuts = Vec::new();
     }
 
     pub(super) fn writer_of(&self, number: u64) -> u128 {

@@ -109,7 +109,8 @@ impl Tracker {
             scope.destinations.insert(names::directory(&listed.name).to_owned());
         }
         for TrackedFile { saved, content, .. } in &self.files {
-            let (home, place) = (names::directory(&saved.first_name), names::directory(&saved.name));
+            let home = names::directory(&saved.first_name);
+            let place = names::directory(&saved.name);
             scope.homes.insert(home.to_owned());
             scope.destinations.insert(place.to_owned());
             scope.stems.insert(names::stem(&saved.first_name));
@@ -194,14 +195,16 @@ impl Tracker {
                 rotation.includes(listed, self.settings.rotation_directory.as_deref())
                     && (listed.selection != Selection::Match || names.contains(&rotation.origin))
             };
-            let (found, deferred) = (rotations.iter().find(includes), self.deferred.get(&listed.id));
+            let found = rotations.iter().find(includes);
+            let deferred = self.deferred.get(&listed.id);
             let origin = found.map(|rotation| &rotation.origin).or_else(|| deferred?.listed.origin.as_ref());
             if listed.selection == Selection::Other && (found.is_some() || deferred.is_some()) {
                 listed.selection = Selection::Rotation;
                 listed.fleeting = found.is_some_and(|rotation| rotation.form.is_none());
             }
             if let Some(origin) = origin {
-                (listed.origin, listed.rotated) = (Some(origin.clone()), true);
+                listed.origin = Some(origin.clone());
+                listed.rotated = true;
             }
         }
     }
@@ -264,8 +267,10 @@ impl Tracker {
     fn report(&mut self, listing: &Listing, now: Monotonic) {
         self.unfinished_files = 0;
         for file in &mut self.files {
-            let (unchanged, known_unread_bytes) = (file.unchanged_for(now), file.bytes_after(file.read));
-            let (path, offset) = (&file.path, file.read.cursor.offset);
+            let unchanged = file.unchanged_for(now);
+            let known_unread_bytes = file.bytes_after(file.read);
+            let path = &file.path;
+            let offset = file.read.cursor.offset;
             if file.is_reachable() {
                 let waits = file.exhausted == Some(End::Quiet) && known_unread_bytes > 0 && unchanged >= UNFINISHED;
                 self.unfinished_files += usize::from(waits);

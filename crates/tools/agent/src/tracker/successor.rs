@@ -78,7 +78,8 @@ impl Tracker {
 
     /// Moves a file's positions back to the end of a shorter copy, and reports the unread lines that the copy lacks.
     fn shorten(&mut self, index: usize, copy: &mut Content) -> io::Result<()> {
-        let (file, offset) = (&mut self.files[index], copy.size()?);
+        let file = &mut self.files[index];
+        let offset = copy.size()?;
         let tail = Fingerprint::of(&copy.before(offset)?.unwrap_or_default());
         let bytes = file.saved.known.offset.saturating_sub(offset.max(file.read.cursor.offset));
         if bytes > 0 && file.read.cursor.state != State::Finished {

@@ -77,16 +77,19 @@ pub(super) fn split(
     raw: &[u8],
     end: End,
 ) -> (Position, Vec<Entry>) {
-    let (mut position, mut entries) = (from, Vec::new());
+    let mut position = from;
+    let mut entries = Vec::new();
     // A checkpoint of version 1 can point into a code unit.
     let misaligned = usize::from(encoding != Encoding::Bytes && from.cursor.offset % 2 == 1).min(raw.len());
     let (mut text, lossy) = encoding.decode(&raw[misaligned..], end == End::Final);
-    let (mut offset, limit) = (from.cursor.offset + misaligned as u64, from.cursor.offset + raw.len() as u64);
+    let mut offset = from.cursor.offset + misaligned as u64;
+    let limit = from.cursor.offset + raw.len() as u64;
     position.cr_line_ends |= from.cursor.lines == 0 && has_cr_line_ends(splitter, &text, end);
     if position.cr_line_ends {
         end_lines_with_lf(text.to_mut(), end);
     }
-    let (mut cursor, mut rest) = (from.cursor, &text[..]);
+    let mut cursor = from.cursor;
+    let mut rest = &text[..];
     while entries.len() < BATCH_RECORDS_MAX {
         let before = cursor.offset;
         let record = splitter.next(&mut cursor, rest, end);

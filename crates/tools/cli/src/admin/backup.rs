@@ -210,7 +210,8 @@ pub(super) async fn run(command: &BackupCommand) -> anyhow::Result<()> {
         Err(BackupError::Settings(reason)) => return Err(InvalidStore(reason).into()),
         opened => opened?,
     };
-    let (env, stop) = (Env::system(), crate::stop_on_signal()?);
+    let env = Env::system();
+    let stop = crate::stop_on_signal()?;
     let job = Job::new(&repository, &env, &note);
     let result = stop.run_until_cancelled(execute(command, &job, &repository, &args.client)).await;
     job.unlock().await;

@@ -241,7 +241,8 @@ impl AdminClient {
     ) -> Result<(String, Option<Connection>, Result<Response, CallError>), CallError> {
         let silence_max = timeout(request.uri().path());
         if let Some(http1) = self.http1.get() {
-            let (endpoints, expected) = (&self.config.endpoints, self.expected.lock().clone());
+            let endpoints = &self.config.endpoints;
+            let expected = self.expected.lock().clone();
             let first = endpoints.iter().position(|endpoint| *endpoint == expected).unwrap_or(0);
             let endpoint = &endpoints[(first + nth) % endpoints.len()];
             let progress = Progress::new(silence_max);

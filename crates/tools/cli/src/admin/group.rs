@@ -109,7 +109,8 @@ async fn verify(args: &ClientArgs) -> anyhow::Result<()> {
 }
 
 async fn move_replica(args: &MoveArgs) -> anyhow::Result<()> {
-    let (client, env) = (args.client.client()?, Env::system());
+    let client = args.client.client()?;
+    let env = Env::system();
     let MoveArgs { group, from, to, wait, .. } = *args;
     let replica = MoveReplica { group, from, to };
     let Empty {} = client.call(GROUP_MOVE, &replica).await?;

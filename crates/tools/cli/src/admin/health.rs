@@ -41,7 +41,8 @@ struct Outcome<'a> {
 }
 
 pub(super) async fn run(args: HealthArgs) -> anyhow::Result<()> {
-    let (client, env) = (args.client.client()?, Env::system());
+    let client = args.client.client()?;
+    let env = Env::system();
     let health = if args.wait { wait_healthy(&client, args.timeout, &env).await? } else { query(&client).await? };
     let is_healthy = health.problems.is_empty();
     let mut text = health.problems.join("\n");

@@ -212,7 +212,9 @@ fn select(nodes: &[NodeEntry], prefix: &str, keep: u32) -> Result<Vec<NodeEntry>
             let kept = nodes.iter().filter(|node| is_in_service(node));
             kept.filter(|node| node.roles.iter().any(|own| own == role.name())).count()
         };
-        let (after, before, needed) = (count(&staying), count(&staying) + count(&leaving), needed as usize);
+        let after = count(&staying);
+        let before = count(&staying) + count(&leaving);
+        let needed = needed as usize;
         if after < needed && before >= needed {
             let remaining = counted(after as u64, &format!("{role} node"));
             return Err(CallError::Aborted(format!(

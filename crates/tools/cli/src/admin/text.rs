@@ -20,12 +20,14 @@ pub(super) fn status_to_text(status: &NodeStatus) -> String {
         [id, leader, term, applied, flushed, shards.to_string(), replicas, state]
     };
     let head = ["GROUP", "LEADER", "TERM", "APPLIED", "FLUSHED", "SHARDS", "REPLICAS", "STATE"];
-    let (groups, streams) = (table(head, status.groups.iter().map(row)), streams_to_text(&status.streams));
+    let groups = table(head, status.groups.iter().map(row));
+    let streams = streams_to_text(&status.streams);
     let repairs = status.repairs.iter().fold(String::new(), |text, repair| text + "repair: " + repair + "\n");
     let balancing = balancing_to_text(&status.balancing);
     let level = status.cluster_feature_level.map(|level| format!(", feature level {level}")).unwrap_or_default();
     let upgrade = status.upgrade.as_ref().map(upgrade_to_text).unwrap_or_default();
-    let (up, nodes) = (uptime(status.uptime_seconds), nodes_to_text(&status.nodes));
+    let up = uptime(status.uptime_seconds);
+    let nodes = nodes_to_text(&status.nodes);
     format!(
         "cluster {cluster}{level}\nnode {node} is {state}, up {up}, version {version}\n\
          {upgrade}{repairs}{balancing}\n{nodes}\n{groups}{streams}"
@@ -128,7 +130,9 @@ pub(super) fn comparisons_to_text(groups: &[Comparison]) -> String {
             None => "unknown",
         };
         group.replicas.iter().map(move |replica| {
-            let (id, node, applied) = (group.group.to_string(), replica.node.to_string(), replica.applied.to_string());
+            let id = group.group.to_string();
+            let node = replica.node.to_string();
+            let applied = replica.applied.to_string();
             [id, node, applied, replica.hash.clone(), agree.to_owned()]
         })
     });
@@ -137,7 +141,8 @@ pub(super) fn comparisons_to_text(groups: &[Comparison]) -> String {
 
 pub(super) fn hot_shards_to_text(report: &HotShards) -> String {
     let row = |shard: &HotShard| {
-        let (hot, percent) = (shard.hot_key.as_ref(), |percent: u64| format!("{percent}%"));
+        let hot = shard.hot_key.as_ref();
+        let percent = |percent: u64| format!("{percent}%");
         [
             shard.stream.clone(),
             shard.shard.clone(),
@@ -217,7 +222,9 @@ pub(crate) fn size(bytes: u64) -> String {
 
 /// The two largest units that matter: `3d 4h`, `5m 6s`, `7s`.
 fn uptime(seconds: u64) -> String {
-    let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400);
+    let minutes = seconds / 60;
+    let hours = seconds / 3600;
+    let days = seconds / 86_400;
     match (days, hours, minutes) {
         (0, 0, 0) => format!("{seconds}s"),
         (0, 0, _) => format!("{minutes}m {}s", seconds % 60),

@@ -28,7 +28,8 @@ pub(super) async fn wait(
     mut report: impl FnMut(&str),
 ) -> Result<(), CallError> {
     let now = || env.clock.monotonic();
-    let (mut responded_at, mut reported) = (now(), None);
+    let mut responded_at = now();
+    let mut reported = None;
     loop {
         let text = match poll().await {
             Ok(Progress::Finished) => return Ok(()),

@@ -47,7 +47,8 @@ pub(super) async fn get(client: &Client, arn: &str) -> Result<Channel, Error> {
 
 pub(super) async fn run(client: &Client, arn: &str, listing: Listing) -> anyhow::Result<()> {
     let channel = get(client, arn).await?;
-    let (identity, settings) = (Identity::of_channel(&channel), channel.settings.unwrap_or_default());
+    let identity = Identity::of_channel(&channel);
+    let settings = channel.settings.unwrap_or_default();
     let time = |millis: u64| timestamp(UNIX_EPOCH + Duration::from_millis(millis));
     let if_any = |text: String| (!text.is_empty()).then_some(text);
     let description = Description {

@@ -117,7 +117,8 @@ async fn read_next(
     through: SequenceNumber,
 ) -> anyhow::Result<Option<Record>> {
     let mut config = ReaderConfig::new(stream, Start::Oldest);
-    (config.shards, config.stop_at_newest) = (vec![through.epoch.shard.to_string()], true);
+    config.shards = vec![through.epoch.shard.to_string()];
+    config.stop_at_newest = true;
     if let Some(checkpoint) = checkpoint {
         let number = SequenceNumber::parse(&checkpoint.sequence_number)?;
         // An aggregated record can have further parts, so it is read again.

@@ -46,7 +46,8 @@ impl Backlog {
 
     pub fn remove(&mut self, cost: usize) {
         if self.period_start.elapsed() >= PERIOD {
-            (self.written, self.period_start) = ([self.written[1], 0], Instant::now());
+            self.written = [self.written[1], 0];
+            self.period_start = Instant::now();
         }
         self.pending -= cost;
         self.written[1] += cost;
@@ -62,7 +63,8 @@ pub(super) struct Options<'a> {
 
 /// Reports throttling once. The server retries throttled records by itself, so only the shards' load shows it.
 pub(super) async fn report_throttling(client: &Client, producer: &Producer, bar: &ProgressBar, options: Options<'_>) {
-    let (stream, mut buffered) = (options.stream, 0);
+    let stream = options.stream;
+    let mut buffered = 0;
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let metrics = producer.metrics();

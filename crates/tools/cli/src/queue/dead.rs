@@ -104,7 +104,8 @@ impl Scan<'_> {
     }
 
     async fn list(&mut self, wanted: usize, format: Format) -> anyhow::Result<()> {
-        let (mut printer, mut done) = (Printer::unlimited(format, &self.stop)?, 0);
+        let mut printer = Printer::unlimited(format, &self.stop)?;
+        let mut done = 0;
         if wanted == 0 {
             note("the queue has no dead letters");
         }
@@ -119,7 +120,8 @@ impl Scan<'_> {
 
     async fn apply(&mut self, chosen: &Selection, total: usize, outcome: Outcome, verb: &str) -> anyhow::Result<()> {
         let mut missing: BTreeSet<_> = chosen.ids.iter().map(|id| id.trim().to_ascii_lowercase()).collect();
-        let (wanted, mut done) = (if chosen.all { total } else { missing.len() }, 0);
+        let wanted = if chosen.all { total } else { missing.len() };
+        let mut done = 0;
         let bar = progress("{bar:30} {pos}/{len} dead letters", Some(total as u64));
         while done < wanted {
             let received = self.receive(if chosen.all { wanted - done } else { BATCH_MAX }).await;

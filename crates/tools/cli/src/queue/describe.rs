@@ -45,7 +45,8 @@ pub(super) async fn count(client: &Client, arn: &str) -> Result<Counts, Error> {
 pub(super) async fn run(client: &Client, arn: &str, listing: Listing) -> anyhow::Result<()> {
     let request = DescribeQueueRequest { queue_arn: arn.to_owned() };
     let described = client.call(request, |c, it| async move { c.queues().describe_queue(it).await }).await?;
-    let (queue, counts) = (described.queue.unwrap_or_default(), count(client, arn).await);
+    let queue = described.queue.unwrap_or_default();
+    let counts = count(client, arn).await;
     let attributes = queue.attributes.unwrap_or_default();
     let description = Description {
         identity: Identity::of_queue(&queue),
@@ -59,7 +60,8 @@ pub(super) async fn run(client: &Client, arn: &str, listing: Listing) -> anyhow:
 }
 
 fn to_text(queue: &Description) -> String {
-    let (counts, limit) = (queue.counts.as_ref(), queue.max_receive_count);
+    let counts = queue.counts.as_ref();
+    let limit = queue.max_receive_count;
     let visible = counts.map(|counts| format!("{}{}", counts.visible, if counts.has_more_visible { "+" } else { "" }));
     facts([
         ("name", queue.identity.name.clone()),

@@ -61,7 +61,8 @@ pub(super) async fn run(client: &Client, args: ReceiveArgs) -> anyhow::Result<()
     let format = args.output.unwrap_or(if args.ack { Format::Data } else { Format::Json });
     let mut printer = Printer::unlimited(format, &stop)?;
     let wanted = args.count.unwrap_or(if args.follow { u64::MAX } else { 1 });
-    let (mut received, mut unacknowledged) = (0_u64, HashSet::new());
+    let mut received = 0_u64;
+    let mut unacknowledged = HashSet::new();
     let mut last_error = None;
     let mut visibility = Visibility::new(client, &arn, args.visibility_timeout, &stop);
     while received < wanted && !stop.is_cancelled() {

@@ -57,7 +57,8 @@ async fn search(client: &Client, config: &ReaderConfig, count: usize) -> Result<
     let retention: Duration = retention.and_then(|period| period.try_into().ok()).unwrap_or_default();
     let now = SystemTime::now();
     let end = config.until.map_or(now, |until| until.min(now));
-    let (mut too_few, mut too_many) = (Duration::ZERO, None::<Duration>);
+    let mut too_few = Duration::ZERO;
+    let mut too_many = None::<Duration>;
     loop {
         let (age, is_final) = match too_many {
             None => (FIRST_AGE.max(too_few * AGE_GROWTH), false),
@@ -67,7 +68,8 @@ async fn search(client: &Client, config: &ReaderConfig, count: usize) -> Result<
         let mut attempt = config.clone();
         attempt.report_dropped_parts = false;
         let start = end.checked_sub(age).filter(|_| age <= retention).map_or(Start::Oldest, Start::At);
-        (attempt.start, attempt.stop_at_newest) = (start, true);
+        attempt.start = start;
+        attempt.stop_at_newest = true;
         match scan(client, attempt, if is_final { usize::MAX } else { count }).await {
             Ok(Some(found)) if found.len() >= count || start == Start::Oldest || is_final => return Ok((start, found)),
             Ok(Some(_)) => too_few = age,
@@ -83,7 +85,9 @@ async fn search(client: &Client, config: &ReaderConfig, count: usize) -> Result<
 
 /// `None` if there are far more than `count` records.
 async fn scan(client: &Client, config: ReaderConfig, count: usize) -> Result<Option<Vec<Arrival>>, Error> {
-    let (mut reader, mut found, mut excess) = (Reader::with_config(client, config).await?, Vec::new(), 0);
+    let mut reader = Reader::with_config(client, config).await?;
+    let mut found = Vec::new();
+    let mut excess = 0;
     while let Some(batch) = reader.try_next().await? {
         if excess > EXCESS_BYTES_MAX {
             return Ok(None);

@@ -79,7 +79,8 @@ impl Summary {
 
 pub(super) async fn list(client: &Client, listing: Listing) -> anyhow::Result<()> {
     let summary = |stream: proto::StreamSummary| {
-        let (status, mode) = (stream.status(), stream.mode());
+        let status = stream.status();
+        let mode = stream.mode();
         Summary::new(stream.name, stream.arn, status, mode, stream.created)
     };
     let streams = Streams { streams: client.list_streams().await?.into_iter().map(summary).collect() };
@@ -93,9 +94,11 @@ pub(super) async fn list(client: &Client, listing: Listing) -> anyhow::Result<()
 
 pub(super) async fn describe(client: &Client, name: &str, listing: Listing) -> anyhow::Result<()> {
     let mut loads = loads(client, name).await;
-    let (stream, shards) = (client.describe_stream(name).await?, client.list_shards(name).await?);
+    let stream = client.describe_stream(name).await?;
+    let shards = client.list_shards(name).await?;
     let shard = |shard: proto::Shard| {
-        let ((start, end), percent) = (range(&shard)?, |key: u128| key as f64 / u128::MAX as f64 * 100.0);
+        let (start, end) = range(&shard)?;
+        let percent = |key: u128| key as f64 / u128::MAX as f64 * 100.0;
         Ok(Shard {
             open: shard.ending_sequence_number.is_none(),
             parents: shard.parent_shard_id.into_iter().chain(shard.adjacent_parent_shard_id).collect(),

@@ -99,7 +99,8 @@ pub(super) struct Rates {
 impl Rates {
     /// The stream's own rates, or else those of AWS.
     fn of(limits: Option<StreamLimits>) -> Self {
-        let (own, aws) = (limits.unwrap_or_default(), ShardLimits::default());
+        let own = limits.unwrap_or_default();
+        let aws = ShardLimits::default();
         let or = |own: u64, aws: NonZeroU64| NonZeroU64::new(own).unwrap_or(aws);
         Rates {
             write_bytes_per_second: or(own.write_bytes_per_second, aws.write_bytes_per_second),

@@ -98,7 +98,8 @@ fn with_successors(planned: &[Move], shards: &[Shard]) -> anyhow::Result<Vec<Mov
 }
 
 fn to_text(result: &Rebalanced) -> String {
-    let (name, open) = (&result.name, counted(result.open_shard_count.into(), "open shard"));
+    let name = &result.name;
+    let open = counted(result.open_shard_count.into(), "open shard");
     if result.moves.is_empty() {
         return format!("{name} is already balanced, with {open}");
     }

@@ -88,7 +88,8 @@ fn text(operator: &str, operand: &Value) -> Option<Rule> {
 }
 
 fn wildcard(pattern: &str) -> Option<String> {
-    let (mut expression, mut characters) = (String::new(), pattern.chars());
+    let mut expression = String::new();
+    let mut characters = pattern.chars();
     while let Some(character) = characters.next() {
         expression += &match character {
             '*' => ".*".to_owned(),

@@ -92,7 +92,8 @@ impl Process {
         names: &Names,
         limit: Duration,
     ) -> Result<Result<Bytes, String>, InvokeError> {
-        let (expected, deadline) = (request_id(), Instant::now() + limit);
+        let expected = request_id();
+        let deadline = Instant::now() + limit;
         let invocation = runtime_api::invocation(&expected, &names.function_arn, limit, event);
         let invocation = invocation.map_err(|error| InvokeError::Unavailable(error.to_string()))?;
         poll.send(invocation).map_err(|_| InvokeError::Unavailable("the process closed its connection".to_owned()))?;

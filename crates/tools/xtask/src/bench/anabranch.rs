@@ -152,7 +152,9 @@ fn groups_with_shards(node: SocketAddr) -> usize {
 
 /// The default configuration, except for the zones, the limits, TLS and a master key.
 fn config(harness: &Harness, deployment: &Deployment, system: System, index: usize, groups: usize) -> String {
-    let (id, listen, peer) = (index + 1, deployment.addresses[index], deployment.peers[index]);
+    let id = index + 1;
+    let listen = deployment.addresses[index];
+    let peer = deployment.peers[index];
     let cluster = if deployment.peers.len() == 1 {
         "bootstrap = true".to_owned()
     } else {

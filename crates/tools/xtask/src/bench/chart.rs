@@ -19,7 +19,8 @@ const STYLE: &str = "text{font:13px sans-serif;fill:#1f2328}.title{font-weight:b
 /// The SVG document. Each panel has its own scale, which starts at zero.
 pub fn svg(rows: &[Row], samples: &Samples) -> String {
     let rows: Vec<&Row> = rows.iter().filter(|row| row.has_rival() && row.figure.metric != Metric::DiskRate).collect();
-    let (mut body, mut y) = (String::new(), 0);
+    let mut body = String::new();
+    let mut y = 0;
     for panel in rows.chunk_by(|a, b| a.figure == b.figure) {
         let figure = panel[0].figure;
         let title = figure.load.1.title();
@@ -37,7 +38,9 @@ pub fn svg(rows: &[Row], samples: &Samples) -> String {
             y += LINE;
             let class = if figure.load.0.is_ours() { "ours" } else { "rival" };
             let length = value / longest * BAR_MAX;
-            let (label, top, end) = (label(figure.load), y - 12, f64::from(BAR_X + 6) + length);
+            let label = label(figure.load);
+            let top = y - 12;
+            let end = f64::from(BAR_X + 6) + length;
             body += &format!(
                 "<text x='{MARGIN}' y='{y}'>{label}</text>\
                  <rect class='{class}' x='{BAR_X}' y='{top}' width='{length:.1}' height='14'/>\

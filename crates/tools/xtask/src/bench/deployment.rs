@@ -198,7 +198,8 @@ impl Deployment {
     /// The cores that all servers use during the next `period`.
     pub fn cores_during(&self, period: Duration) -> anyhow::Result<f64> {
         let ticks = || self.servers.iter().map(cpu_ticks).sum::<anyhow::Result<u64>>();
-        let (before, started) = (ticks()?, Instant::now());
+        let before = ticks()?;
+        let started = Instant::now();
         std::thread::sleep(period);
         Ok(ticks()?.saturating_sub(before) as f64 / TICKS_PER_SECOND / started.elapsed().as_secs_f64())
     }

@@ -26,7 +26,8 @@ fn wait(load_max: f64) -> anyhow::Result<()> {
     let started = Instant::now();
     let mut next_progress = started;
     loop {
-        let (share, load) = (busy_share()?, load_average()?);
+        let share = busy_share()?;
+        let load = load_average()?;
         let reason = if share > BUSY_SHARE_MAX {
             format!("{:.0} % of its CPU time is in use (limit {:.0} %)", share * 100.0, BUSY_SHARE_MAX * 100.0)
         } else if load > load_max {
@@ -59,8 +60,10 @@ fn busy_share_between(before: &str, after: &str) -> Option<f64> {
         let ticks: Vec<u64> = stat.split_whitespace().skip(1).take(8).map_while(|word| word.parse().ok()).collect();
         Some((*ticks.get(3)?, ticks.iter().sum::<u64>()))
     };
-    let (before, after) = (idle_and_all(before)?, idle_and_all(after)?);
-    let (idle, all) = (after.0.saturating_sub(before.0), after.1.saturating_sub(before.1));
+    let before = idle_and_all(before)?;
+    let after = idle_and_all(after)?;
+    let idle = after.0.saturating_sub(before.0);
+    let all = after.1.saturating_sub(before.1);
     (all > 0).then(|| all.saturating_sub(idle) as f64 / all as f64)
 }
 

@@ -47,7 +47,9 @@ pub fn jars(workspace: &Workspace) -> anyhow::Result<PathBuf> {
     ensure!(workspace::works(workspace.command("javac").arg("-version")), "install a JDK, version 17 or newer");
     let root = rivals::folder(workspace, "kafka", VERSION)?;
     // Maven can fail partway, so a marker file records a complete download.
-    let (pom, jars, complete) = (root.join("pom.xml"), root.join("jars"), root.join("complete"));
+    let pom = root.join("pom.xml");
+    let jars = root.join("jars");
+    let complete = root.join("complete");
     if !complete.is_file() {
         eprintln!("   downloading Kafka {VERSION}");
         fs::write(&pom, pom_text())?;

@@ -52,7 +52,8 @@ pub fn start_jetstream(harness: &Harness) -> anyhow::Result<Deployment> {
     let routes: Vec<String> = deployment.peers.iter().map(|peer| format!("\"nats-route://{peer}\"")).collect();
     let routes = routes.join(", ");
     for index in 0..deployment.addresses.len() {
-        let (listen, peer) = (deployment.addresses[index], deployment.peers[index]);
+        let listen = deployment.addresses[index];
+        let peer = deployment.peers[index];
         let store = deployment.data.join(format!("n{index}"));
         let config = deployment.write_config(&format!(
             "server_name: n{index}\nlisten: \"{listen}\"\n\
@@ -69,14 +70,16 @@ pub fn start_jetstream(harness: &Harness) -> anyhow::Result<Deployment> {
 fn ferrokinesis(workspace: &Workspace) -> anyhow::Result<PathBuf> {
     const EVERY_ADDRESS: &str = "\"0.0.0.0:{port}\"";
     let root = folder(workspace, "ferrokinesis", FERROKINESIS_VERSION)?;
-    let (binary, source) = (root.join("bin/ferrokinesis"), root.join("source"));
+    let binary = root.join("bin/ferrokinesis");
+    let source = root.join("source");
     if binary.is_file() {
         return Ok(binary);
     }
     let package = download_crate(workspace, "ferrokinesis", FERROKINESIS_VERSION)?;
     deployment::recreate(&source)?;
     workspace::run(Command::new("cp").arg("-R").arg(package.join(".")).arg(&source))?;
-    let (main, manifest) = (source.join("src/main.rs"), source.join("Cargo.toml"));
+    let main = source.join("src/main.rs");
+    let manifest = source.join("Cargo.toml");
     let text = fs::read_to_string(&main)?;
     ensure!(text.contains(EVERY_ADDRESS), "{} does not contain {EVERY_ADDRESS}", main.display());
     fs::write(&main, text.replace(EVERY_ADDRESS, "\"127.0.0.1:{port}\""))?;

@@ -56,7 +56,8 @@ fn description(channel: &Channel, status: &str) -> Members {
 }
 
 fn destination(channel: &Channel) -> Members {
-    let (settings, partition) = (&channel.settings, channel.arn.region.partition());
+    let settings = &channel.settings;
+    let partition = channel.arn.region.partition();
     let bucket = |bucket: &S3Bucket| {
         Members::default()
             .value("BucketARN", format!("arn:{partition}:s3:::{}", bucket.name))

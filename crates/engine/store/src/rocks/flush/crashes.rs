@@ -64,7 +64,8 @@ fn manifest(dir: &Path) -> PathBuf {
 
 fn crash_at_each_step(history: &[Vec<Operation>], torn_percent: u64) {
     let temporary = tempfile::tempdir().unwrap();
-    let (store, model) = (open(&temporary.path().join("store")), MemoryStore::new());
+    let store = open(&temporary.path().join("store"));
+    let model = MemoryStore::new();
     // Buckets get too few files for a compaction.
     for column in [Column::Meta, Column::Ledger] {
         store.db.set_options_cf(&store.handle(column), &[("disable_auto_compactions", "true")]).unwrap();
@@ -78,7 +79,8 @@ fn crash_at_each_step(history: &[Vec<Operation>], torn_percent: u64) {
     write(0);
     store.flush().and_then(|()| model.flush()).unwrap();
     write(1);
-    let (before, after) = (content(&model.crash()), content(&model));
+    let before = content(&model.crash());
+    let after = content(&model);
 
     // Writes continue between the steps, and belong to the next flush.
     let flushing = store.flushing.lock();

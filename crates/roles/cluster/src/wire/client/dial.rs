@@ -34,8 +34,14 @@ pub(super) async fn dial(lane: &Lane, address: &str, detour: Option<Detour>) -> 
     if let Some(detour) = detour {
         return detour.dial(lane, address).await;
     }
-    let (attempts, in_flight, failures) = Default::default();
-    let mut race = Race { lane, address, resolved: None, attempts, in_flight, failures };
+    let mut race = Race {
+        lane,
+        address,
+        resolved: None,
+        attempts: FuturesUnordered::new(),
+        in_flight: BTreeSet::new(),
+        failures: BTreeMap::new(),
+    };
     match tokio::time::timeout(lane.common.options.connect_max, race.run()).await {
         Ok(Some(opened)) => {
             if lane.common.identification.secret.is_some() {

@@ -65,7 +65,8 @@ impl Node for RetryingNode {
     fn call(&self, message: Bytes) -> LocalBoxFuture<'_, Result<Bytes, BackupError>> {
         Box::pin(async move {
             let env = &self.env;
-            let (until, mut pause) = (env.clock.monotonic() + UNAVAILABLE_MAX, PAUSE_FIRST);
+            let until = env.clock.monotonic() + UNAVAILABLE_MAX;
+            let mut pause = PAUSE_FIRST;
             loop {
                 let result = self.client.call_backup(message.clone()).await;
                 if !matches!(result, Err(CallError::Unreachable(_))) {

@@ -105,7 +105,8 @@ pub(super) fn restored(restored: &Restored) -> String {
         text += &format!("gap in {stream}: {records} records were not restored, because {object} {fault}\n");
         let shards = shards.as_deref().unwrap_or_default();
         for ShardGap { shard_id, after, before } in shards.iter().take(SHARDS_MAX) {
-            let (after, before) = (after.as_deref().unwrap_or("its start"), before.as_deref().unwrap_or("its end"));
+            let after = after.as_deref().unwrap_or("its start");
+            let before = before.as_deref().unwrap_or("its end");
             text += &format!("  {shard_id} may lack records between {after} and {before}\n");
         }
         if shards.len() > SHARDS_MAX {
