@@ -87,7 +87,9 @@ pub(crate) fn has_magic(data: &[u8]) -> bool {
 /// Packs `records` into one aggregate.
 pub(crate) fn encode<'a>(records: impl Iterator<Item = &'a UserRecord> + Clone) -> Bytes {
     const GROWS: &str = "a vector grows as needed";
-    let (mut tables, mut keys, mut hashes) = (Aggregate::default(), HashMap::new(), HashMap::new());
+    let mut tables = Aggregate::default();
+    let mut keys = HashMap::new();
+    let mut hashes = HashMap::new();
     let mut indexes = Vec::new();
     for record in records.clone() {
         let key = *keys.entry(&record.partition_key).or_insert_with(|| {
@@ -102,18 +104,23 @@ pub(crate) fn encode<'a>(records: impl Iterator<Item = &'a UserRecord> + Clone) 
         });
         indexes.push((key, hash));
     }
+
     let mut out = Vec::with_capacity(ENVELOPE_BYTES + records.clone().map(part_bytes).sum::<usize>());
     out.extend(MAGIC);
     tables.encode(&mut out).expect(GROWS);
+
+    // Only the first part carries the tag.
     let mut tags = vec![Tag { key: ATOMIC.to_owned() }];
     for (record, (key, explicit_hash_key)) in records.zip(indexes) {
-        let (data, tags) = (Some(record.data.clone()), std::mem::take(&mut tags));
+        let data = Some(record.data.clone());
+        let tags = std::mem::take(&mut tags);
         // Field 3, length-delimited.
         out.push((3 << 3) | 2);
         Inner { partition_key: Some(key), explicit_hash_key, data, tags }
             .encode_length_delimited(&mut out)
             .expect(GROWS);
     }
+
     let digest = Md5::digest(&out[MAGIC.len()..]);
     out.extend_from_slice(&digest);
     out.into()
@@ -130,6 +137,7 @@ pub(crate) fn decode_counting(data: &Bytes, range: HashKeyRange) -> Option<(Vec<
     let aggregate = Aggregate::decode(data.slice_ref(message)).ok()?;
     let keys = aggregate.partition_keys.into_iter().map(|key| (hash_key(&key), Arc::<str>::from(key)));
     let keys: Vec<_> = keys.collect();
+
     let mut parts = Vec::new();
     let mut is_atomic = false;
     let mut misrouted = 0;
@@ -148,6 +156,8 @@ pub(crate) fn decode_counting(data: &Bytes, range: HashKeyRange) -> Option<(Vec<
             misrouted += 1;
         }
     }
+
+    // The producer of an atomic aggregate resends all its parts, so none is delivered and none is lost.
     Some(if is_atomic && misrouted > 0 { (Vec::new(), 0) } else { (parts, misrouted) })
 }
 
@@ -163,13 +173,18 @@ pub fn visit(data: &Bytes, range: HashKeyRange, mut each: impl FnMut(u64, &[u8])
 
 /// Like [`visit`], but for all parts. The last argument of `each` is whether consumers drop the part.
 pub fn visit_all(data: &Bytes, range: HashKeyRange, mut each: impl FnMut(u64, &[u8], bool)) -> Option<()> {
-    let (message, mut keys, mut hashes) = (aggregate_message(data)?, Vec::new(), Vec::new());
+    let message = aggregate_message(data)?;
+
+    // Whether each partition key and each explicit hash key is in `range`.
+    let mut keys = Vec::new();
+    let mut hashes = Vec::new();
     for key in fields(message, 1) {
         keys.push(range.contains(hash_key(std::str::from_utf8(key?).ok()?)));
     }
     for hash in fields(message, 2) {
         hashes.push(std::str::from_utf8(hash?).ok()?.parse::<u128>().ok().map(|hash| range.contains(HashKey(hash))));
     }
+
     let part = |encoded: &[u8]| -> Option<(bool, Bytes)> {
         let inner = Untagged::decode(data.slice_ref(encoded)).ok()?;
         let mut is_in_range = *keys.get(usize::try_from(inner.partition_key?).ok()?)?;
@@ -178,13 +193,17 @@ pub fn visit_all(data: &Bytes, range: HashKeyRange, mut each: impl FnMut(u64, &[
         }
         Some((is_in_range, inner.data?))
     };
-    let (mut is_atomic, mut is_misrouted) = (false, false);
+
+    // Check all parts before the first is visited: an invalid one makes the whole record a plain one.
+    let mut is_atomic = false;
+    let mut is_misrouted = false;
     for encoded in fields(message, 3) {
         is_misrouted |= !part(encoded?)?.0;
         for tag in fields(encoded?, 4) {
             is_atomic |= Tag::decode(tag?).ok()?.key == ATOMIC;
         }
     }
+
     for (index, encoded) in (0..).zip(fields(message, 3)) {
         let (is_in_range, data) = part(encoded?)?;
         each(index, &data, !is_in_range || (is_atomic && is_misrouted));

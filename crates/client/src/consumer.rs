@@ -1,4 +1,29 @@
-//! A worker of a consumer group. `session` keeps the membership, and `lease` is the application's side of one shard.
+//! A worker of a consumer group.
+//!
+//! The server assigns the shards. It sends a worker its grants and the records of all its shards on one Consume call.
+//! Three kinds of task work with them:
+//!
+//! | task | file | job |
+//! |---|---|---|
+//! | The session, one per worker | `session` | Reads the call, fills each lease's `queue`, and renews the leases |
+//! | The application's, one per lease | `lease` | Empties that queue with [`Lease::next`], and marks its progress |
+//! | The lease's own, in the background | `lease` | Stores the marked position periodically, and after a drop |
+//!
+//! # A handover
+//!
+//! Suppose that a second worker joins, and the server chooses one of our shards for it.
+//!
+//! 1. The server sends `Revoked`. If that event waits behind unread records, the response to a checkpoint reports it
+//!    first.
+//! 2. The lease stops with `Stop::Handover`, and its queued records are discarded. [`Lease::is_ending`] is now true,
+//!    and the next event is [`Event::HandoverRequested`]. The session keeps renewing, so checkpoints still succeed.
+//! 3. The application calls [`Lease::release`], or drops the lease. Either sends one Checkpoint call, which stores the
+//!    marked position and gives up the shard in the same step. The lease stops with `Stop::Lost`.
+//! 4. The server sends us `Released`, and the session forgets the lease. The other worker gets a grant with a higher
+//!    epoch, and starts after that position, so no record repeats.
+//!
+//! If step 3 takes longer than the lease time, the server takes the shard without it. It rejects later checkpoints
+//! under the old epoch, and the next owner repeats the records since the last stored one.
 
 mod lease;
 mod queue;
@@ -85,7 +110,10 @@ pub struct Consumer {
 }
 
 impl Consumer {
-    /// Joins the group, and creates it if needed.
+    /// Joins the group, and creates it if needed. It returns once the worker is a member, which can be before its first
+    /// lease. Joining ends the membership of any other worker with the same name.
+    ///
+    /// If it is cancelled, the worker may have joined. The server then holds shards for it for one lease time.
     ///
     /// # Errors
     /// If the stream does not exist, a setting is invalid, or no node is available for the client's retry time.
@@ -96,7 +124,11 @@ impl Consumer {
         Ok(Consumer { grants, stop, task })
     }
 
-    /// Waits for the next lease. Process each lease in a task of its own. Cancel-safe.
+    /// Waits for the next lease. Process each lease in a task of its own.
+    ///
+    /// It has no time limit: it also waits while the cluster is unavailable, or while other workers hold all shards.
+    /// Keep calling it, because a granted shard is processed by nobody until this returns its lease. It is cancel-safe,
+    /// so it can be a branch of `select!`.
     ///
     /// # Errors
     /// If the group or the stream is deleted, or access is denied. The worker has then stopped.
@@ -107,8 +139,12 @@ impl Consumer {
     /// Sends [`Event::ShutdownRequested`] to every lease, waits up to `grace` until all are released or dropped, and
     /// leaves the group. Other workers then take over at once. Dropping the consumer leaves without waiting.
     ///
+    /// Leaving takes up to five seconds more. If the call is cancelled once it has begun, the shutdown continues in the
+    /// background for as long as the runtime does.
+    ///
     /// # Errors
-    /// If a last checkpoint or the leaving failed, or the leases were not released in time.
+    /// If a last checkpoint or the leaving failed, or the leases were not released in time ([`ErrorKind::TimedOut`]).
+    /// The worker has stopped in any case, and the records since each shard's last checkpoint will repeat.
     pub async fn shutdown(self, grace: Duration) -> Result<(), Error> {
         let Consumer { grants, stop, task } = self;
         // The task has already ended after an error.

@@ -114,10 +114,12 @@ impl ExpiryWatch {
             Mark::Current(at) => now - at.elapsed().unwrap_or_default(),
             Mark::Unread(start) => start.max(time(newest?.epoch.created_s)),
         };
+
         let age = now.duration_since(since).ok().filter(|age| *age > RETENTION_MIN)?;
         if self.probed.is_some_and(|(at, is_gap)| at.elapsed() < if is_gap { RESULT_LIFE } else { PROBE_PAUSE }) {
             return None;
         }
+
         let last = if let Mark::Record(number) | Mark::Inside(number) = self.mark { Some(number) } else { None };
         Some(Check {
             client: followers.client.clone(),

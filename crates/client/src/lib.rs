@@ -17,6 +17,21 @@
 //! let client = Client::new(config)?;
 //! # Ok::<(), anabranch_client::Error>(())
 //! ```
+//!
+//! # Waiting, cancelling and errors
+//!
+//! No call takes a deadline. To cancel one, drop its future, for example with [`tokio::time::timeout`].
+//!
+//! | call | waits | if it is cancelled |
+//! |---|---|---|
+//! | The methods of [`Client`] | For a response, with retries for 15 s | A change may have been made |
+//! | [`Producer::put`] | While the buffer is full | The record is not written |
+//! | [`Receipt`], [`Producer::try_flush`] | For the results, with retries for 90 s | The records are still sent |
+//! | [`Consumer::next_lease`], [`Lease::next`], [`Reader::next`] | Without a limit | Nothing is lost |
+//! | [`Lease::checkpoint`] | Until it is durable, with retries for 15 s | It may have been stored |
+//!
+//! The times are the defaults. Every failure is an [`Error`], whose [`ErrorKind`] shows what to do. The library has
+//! already made the retries that are safe when it returns one.
 
 #![warn(missing_docs)]
 #![allow(clippy::disallowed_methods, reason = "a client never runs in the simulator, so it uses Tokio directly")]

@@ -51,7 +51,8 @@ impl UserRecord {
     }
 
     fn check(&self, is_key_optional: bool) -> Result<(), Error> {
-        let (characters, bytes) = (self.partition_key.chars().count(), self.bytes());
+        let characters = self.partition_key.chars().count();
+        let bytes = self.bytes();
         let message = if characters > 256 || (characters == 0 && !is_key_optional) {
             format!("a partition key must have 1 to 256 characters, not {characters}")
         } else if bytes as u64 > RECORD_BYTES_MAX {
@@ -157,6 +158,9 @@ pub struct ProducerMetrics {
 }
 
 /// Resolves to the result of one record. Dropping it does not cancel the write.
+///
+/// It resolves once the record is durable on a majority of its replicas, or has failed permanently. With
+/// [`Retry::Forever`], that has no time limit. After [`ErrorKind::TimedOut`], the record may have been written.
 #[derive(Debug)]
 pub struct Receipt(oneshot::Receiver<Result<Stored, Error>>);
 
@@ -201,7 +205,8 @@ pub struct Producer {
 
 impl Producer {
     /// Starts a producer, which connects at the first record. After the last clone is dropped, it sends the buffered
-    /// records in the background.
+    /// records in the background. They are lost if the runtime ends first, so call [`Producer::try_flush`] before you
+    /// exit.
     ///
     /// # Panics
     /// Outside a Tokio runtime.
@@ -214,7 +219,12 @@ impl Producer {
         Producer { commands, memory: Arc::new(Semaphore::new(memory_bytes)), memory_bytes, optional_keys, metrics }
     }
 
-    /// Buffers a record. It waits while the buffer is full. If it is cancelled, the record is not written.
+    /// Buffers a record, and returns before it is sent. Await the [`Receipt`], or call [`Producer::try_flush`], to
+    /// learn whether it was stored.
+    ///
+    /// It waits while [`ProducerConfig::max_buffer_bytes`] are in use, until earlier records have their results. That
+    /// is how a throttled or unavailable stream slows its producer. If the call is cancelled, as by a timeout, the
+    /// record is not written. Once it has returned, the record cannot be withdrawn.
     ///
     /// # Errors
     /// [`ErrorKind::InvalidArgument`] for an invalid key or a record over 10 MiB. The [`Receipt`] has all other errors.
@@ -245,7 +255,8 @@ impl Producer {
 
     /// Sends the buffered records at once, and waits until every record put before this call has its result.
     ///
-    /// It does not show whether they were stored. [`Producer::try_flush`] does.
+    /// It does not show whether they were stored. [`Producer::try_flush`] does. In an outage, it waits for as long as
+    /// [`ProducerConfig::retry`] allows. Cancelling it ends only the wait, and the records are still sent.
     pub async fn flush(&self) {
         let _ = self.flush_as(false).await;
     }

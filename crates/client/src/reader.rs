@@ -17,8 +17,15 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use tokio::time::timeout;
 
-/// A shard's follower and watch, whether it stops at the shard's newest record, and its message.
-type Received = (Follower, ExpiryWatch, bool, Result<FollowResponse, Error>);
+/// The reading of one shard. It moves into the future of each read, and returns with the result.
+struct ShardRead {
+    follower: Follower,
+    watch: ExpiryWatch,
+    /// Whether it ends at the shard's newest record, instead of waiting for more.
+    stops_at_newest: bool,
+}
+
+type Received = (ShardRead, Result<FollowResponse, Error>);
 
 /// The settings of a [`Reader`].
 #[derive(Debug, Clone)]
@@ -57,6 +64,24 @@ impl ReaderConfig {
     fn selects(&self, shard_id: &str) -> bool {
         self.shards.is_empty() || self.shards.iter().any(|selected| selected == shard_id)
     }
+
+    async fn check_shards_exist(&self, client: &Client) -> Result<(), Error> {
+        if self.shards.is_empty() {
+            return Ok(());
+        }
+        let all = client.list_shards(&self.stream).await?;
+        match self.shards.iter().find(|id| all.iter().all(|shard| shard.shard_id != **id)) {
+            Some(id) => Err(Error::new(ErrorKind::NotFound, format!("{} has no {id}", self.stream))),
+            None => Ok(()),
+        }
+    }
+
+    /// The local time at which the server's clock reaches `until`, if the reader waits for that.
+    async fn local_until(&self, client: &Client) -> Result<Option<SystemTime>, Error> {
+        let Some(until) = self.until.filter(|_| !self.stop_at_newest) else { return Ok(None) };
+        let left = until.duration_since(client.server_time(&self.stream).await?).unwrap_or_default();
+        Ok(Some(SystemTime::now().checked_add(left).unwrap_or(until)))
+    }
 }
 
 /// Reads all shards of a stream, parents before their children, and de-aggregates the records.
@@ -79,6 +104,9 @@ pub struct Reader {
 impl Reader {
     /// Starts reading. With [`Start::Latest`], it receives every record that is put after this returns.
     ///
+    /// It waits for the list of shards. With [`Start::Latest`], it also waits for a first response from each shard,
+    /// without a time limit. Cancelling it has no effect on the stream.
+    ///
     /// # Errors
     /// If the shards cannot be listed.
     pub async fn open(client: &Client, stream: &str, start: Start) -> Result<Self, Error> {
@@ -96,23 +124,14 @@ impl Reader {
             Start::At(time) => (Some(Filter::FromTimestamp(time.into())), At::AtTimestamp(time.into())),
         };
         let position = config.after.clone().map_or(position, At::AfterSequenceNumber);
-        if !config.shards.is_empty() {
-            let all = client.list_shards(&config.stream).await?;
-            if let Some(id) = config.shards.iter().find(|id| all.iter().all(|shard| shard.shard_id != **id)) {
-                return Err(Error::new(ErrorKind::NotFound, format!("{} has no {id}", config.stream)));
-            }
-        }
+        let is_latest = config.start == Start::Latest;
+
+        config.check_shards_exist(client).await?;
         let mut shards = client.filter_shards(&config.stream, filter).await?;
         shards.retain(|shard| config.selects(&shard.shard_id));
         let closed = shards.iter().filter(|shard| shard.ending_sequence_number.is_some());
-        let is_latest = config.start == Start::Latest;
-        let waits_until = match config.until.filter(|_| !config.stop_at_newest) {
-            Some(until) => {
-                let left = until.duration_since(client.server_time(&config.stream).await?).unwrap_or_default();
-                Some(SystemTime::now().checked_add(left).unwrap_or(until))
-            }
-            None => None,
-        };
+        let waits_until = config.local_until(client).await?;
+
         let mut reader = Reader {
             waits_until,
             followers: Arc::new(Followers::new(client, &config.stream)),
@@ -126,6 +145,7 @@ impl Reader {
             reader.lineage.add(shard.shard_id, hash_key_range(shard.hash_key_range.as_ref()));
         }
         reader.start_ready(&position);
+
         if is_latest {
             // The first message of a shard fixes its position.
             let first: Vec<_> = std::mem::take(&mut reader.reads).collect().await;
@@ -134,11 +154,14 @@ impl Reader {
         Ok(reader)
     }
 
-    /// Waits for the next records of any shard. Cancel-safe.
+    /// Waits for the next records of any shard.
+    ///
+    /// It has no time limit, and also waits through an outage. It is cancel-safe: a cancelled call loses no record, so
+    /// you can wrap it in a timeout.
     ///
     /// # Errors
-    /// If the stream is deleted, access is denied, or the reader has reached its end. The reader must not be used
-    /// afterwards.
+    /// If the stream is deleted, access is denied, the next records are corrupt, or the reader has reached its end.
+    /// The reader must not be used afterwards.
     pub async fn next(&mut self) -> Result<Batch, Error> {
         self.try_next().await?.ok_or_else(|| Error::new(ErrorKind::NotFound, "the reader has no shard left to read"))
     }
@@ -146,29 +169,30 @@ impl Reader {
     /// Like [`next`](Self::next), but it returns `None` at the configured end, or when all selected shards have ended.
     ///
     /// # Errors
-    /// If the stream is deleted or access is denied. The reader must not be used afterwards.
+    /// If the stream is deleted, access is denied, or the next records are corrupt. The reader must not be used
+    /// afterwards.
     pub async fn try_next(&mut self) -> Result<Option<Batch>, Error> {
-        while let Some((follower, watch, stops_at_newest, received)) = self.reads.next().await {
-            let (shard_id, message) = (Arc::clone(&follower.shard_id), received?);
+        // This is the only wait, which makes the call cancel-safe.
+        while let Some((shard, received)) = self.reads.next().await {
+            let shard_id = Arc::clone(&shard.follower.shard_id);
+            let message = received?;
             let (mut records, dropped) = record::unpack(message.records, self.lineage.range(&shard_id));
             if self.config.report_dropped_parts {
                 self.followers.client.monitor.dropped(&shard_id, dropped);
             }
+
             let late = self.config.until.and_then(|until| records.iter().position(|record| record.arrival >= until));
-            // A shard that stops before its end stays unfinished. Its children have only later records, and never start.
             if let Some(late) = late {
+                // The shard stays unfinished, so its children never start. They have only later records.
                 records.truncate(late);
             } else if !message.child_shards.is_empty() {
                 // A child can now use its streaming call.
-                drop(follower);
-                self.lineage.finish(&shard_id);
-                for child in message.child_shards.into_iter().filter(|child| self.config.selects(&child.shard_id)) {
-                    self.lineage.add(child.shard_id, hash_key_range(child.hash_key_range.as_ref()));
-                }
-                self.start_ready(&self.child_position.clone());
-            } else if !stops_at_newest || message.millis_behind_latest > 0 || self.closed.contains(&*shard_id) {
-                self.read(follower, watch, stops_at_newest);
+                drop(shard);
+                self.continue_in_children(&shard_id, message.child_shards);
+            } else if !shard.stops_at_newest || message.millis_behind_latest > 0 || self.closed.contains(&*shard_id) {
+                self.read(shard);
             }
+
             if !records.is_empty() {
                 return Ok(Some(Batch { shard_id, records, lag: Duration::from_millis(message.millis_behind_latest) }));
             }
@@ -176,42 +200,67 @@ impl Reader {
         Ok(None)
     }
 
+    fn continue_in_children(&mut self, shard_id: &str, children: Vec<proto::ChildShard>) {
+        self.lineage.finish(shard_id);
+        for child in children.into_iter().filter(|child| self.config.selects(&child.shard_id)) {
+            self.lineage.add(child.shard_id, hash_key_range(child.hash_key_range.as_ref()));
+        }
+        self.start_ready(&self.child_position.clone());
+    }
+
+    /// Starts to read the shards whose ancestors have ended.
     fn start_ready(&mut self, position: &At) {
         for id in self.lineage.take_ready() {
             let mut follower = self.followers.follow(&id, position.clone());
             follower.waits_for_keys = !self.config.stop_at_newest && self.config.until.is_none();
             let mark = self.config.after.as_deref().map_or_else(Mark::now, Mark::after);
-            self.read(follower, ExpiryWatch::new(mark), self.config.stop_at_newest);
+            let watch = ExpiryWatch::new(mark);
+            self.read(ShardRead { follower, watch, stops_at_newest: self.config.stop_at_newest });
         }
     }
 
-    /// Starts to read a shard's next message. Once `until` has passed, the shard is read up to its newest record.
-    fn read(&self, mut follower: Follower, mut watch: ExpiryWatch, stops_at_newest: bool) {
-        let (followers, until) = (Arc::clone(&self.followers), self.waits_until.filter(|_| !stops_at_newest));
+    /// Starts to read a shard's next message.
+    fn read(&self, mut shard: ShardRead) {
+        let followers = Arc::clone(&self.followers);
+        let until = self.waits_until.filter(|_| !shard.stops_at_newest);
         self.reads.push(Box::pin(async move {
-            let mut in_time = None;
-            if let Some(left) = until.and_then(|until| until.duration_since(SystemTime::now()).ok()) {
-                in_time = timeout(left, receive(&followers, &mut follower)).await.ok();
-            }
-            let is_late = until.is_some() && in_time.is_none();
-            if is_late {
-                follower.restart();
-            }
-            let received = match in_time {
-                Some(received) => received,
-                None => receive(&followers, &mut follower).await,
-            };
+            let received = shard.next_message(&followers, until).await;
             if let Ok(message) = &received {
-                if let Some(gap) = follower.trimmed.take() {
-                    watch.pass_trimmed(&followers, &follower.shard_id, gap);
-                }
-                watch.pass(&followers, &follower.shard_id, &message.records).await;
-                if message.records.is_empty() && message.millis_behind_latest == 0 {
-                    watch.reset();
-                }
+                shard.check_expiry(&followers, message).await;
             }
-            (follower, watch, stops_at_newest || is_late, received)
+            (shard, received)
         }));
+    }
+}
+
+impl ShardRead {
+    /// Once `until` has passed, the shard is read only up to its newest record.
+    async fn next_message(
+        &mut self,
+        followers: &Followers,
+        until: Option<SystemTime>,
+    ) -> Result<FollowResponse, Error> {
+        if let Some(until) = until {
+            if let Ok(left) = until.duration_since(SystemTime::now())
+                && let Ok(received) = timeout(left, receive(followers, &mut self.follower)).await
+            {
+                return received;
+            }
+            // A new call responds at once, and so shows whether the shard has more records.
+            self.follower.restart();
+            self.stops_at_newest = true;
+        }
+        receive(followers, &mut self.follower).await
+    }
+
+    async fn check_expiry(&mut self, followers: &Followers, message: &FollowResponse) {
+        if let Some(gap) = self.follower.trimmed.take() {
+            self.watch.pass_trimmed(followers, &self.follower.shard_id, gap);
+        }
+        self.watch.pass(followers, &self.follower.shard_id, &message.records).await;
+        if message.records.is_empty() && message.millis_behind_latest == 0 {
+            self.watch.reset();
+        }
     }
 }
 
@@ -286,7 +335,8 @@ impl Lineage {
     }
 
     fn take_ready(&mut self) -> Vec<String> {
-        let (mut ready, mut earlier) = (Vec::new(), Vec::new());
+        let mut ready = Vec::new();
+        let mut earlier = Vec::new();
         for (shard_id, (range, has_started)) in &mut self.unfinished {
             let Some(candidate) = self.candidates.first() else { break };
             if candidate == shard_id {

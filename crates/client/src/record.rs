@@ -156,7 +156,8 @@ pub(crate) fn unpack(stored: Vec<proto::Record>, range: HashKeyRange) -> (Vec<Re
     let mut records = Vec::with_capacity(stored.len());
     for whole in stored.into_iter().map(Record::whole) {
         let record = |sub_sequence_number, partition_key, data, is_last_part| {
-            let (sequence_number, arrival) = (Arc::clone(&whole.sequence_number), whole.arrival);
+            let sequence_number = Arc::clone(&whole.sequence_number);
+            let arrival = whole.arrival;
             Record { sequence_number, sub_sequence_number, partition_key, data, arrival, is_last_part }
         };
         match aggregation::decode_counting(&whole.data, range) {

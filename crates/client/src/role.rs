@@ -102,7 +102,8 @@ impl AssumedRole {
     }
 
     fn finish_refresh(&self, started: SystemTime, result: Result<(Key, Duration), Error>) -> Result<(), Error> {
-        let (mut session, role) = (self.session.lock(), self.role.arn.as_str());
+        let mut session = self.session.lock();
+        let role = self.role.arn.as_str();
         let (key, lifetime) = match result {
             Ok((key, lifetime)) => (Some(Arc::new(key)), lifetime),
             Err(error) if self.role.is_optional && error.code() == Some("InvalidAction") => {

@@ -33,7 +33,8 @@ pub(crate) fn reference(stream: &str) -> Option<StreamRef> {
     stream_ref(stream).as_ref().map(latest::convert)
 }
 
-/// Each method fails if the node is older than 0.3.0.
+/// These methods wait, retry and fail as [`Client::call`] does, and the changes as [`Client::call_once`]. Each also
+/// fails if the node is older than 0.3.0.
 impl Client {
     /// Measures a stream's stored bytes, and returns them with its cap and protection.
     pub async fn describe_stream_storage(&self, stream: &str) -> Result<StreamStorage, Error> {

@@ -26,7 +26,9 @@ pub(crate) fn hash_key_range(range: Option<&proto::HashKeyRange>) -> HashKeyRang
     range.and_then(parse).unwrap_or(HashKeyRange::FULL)
 }
 
-/// Each method fails with the error of its last attempt.
+/// These methods wait, retry and fail as [`Client::call`] does. Those that change a stream use [`Client::call_once`]:
+/// after [`ErrorKind::UnknownOutcome`](crate::ErrorKind::UnknownOutcome) or a cancellation, check whether the change
+/// was made.
 impl Client {
     /// Creates a provisioned stream. It is active when this returns.
     pub async fn create_stream(&self, name: &str, shard_count: u32) -> Result<(), Error> {
@@ -48,7 +50,8 @@ impl Client {
 
     /// Lists all streams, ordered by name.
     pub async fn list_streams(&self) -> Result<Vec<proto::StreamSummary>, Error> {
-        let (mut streams, mut next_token) = (Vec::new(), None);
+        let mut streams = Vec::new();
+        let mut next_token = None;
         loop {
             let request = proto::ListStreamsRequest { next_token, limit: Some(10_000), exclusive_start_name: None };
             let page = self.call(request, |c, request| async move { c.streams().list_streams(request).await }).await?;

@@ -23,6 +23,7 @@ pub(crate) fn request(assumed: &AssumedRole, host: &str, region: &str) -> Result
             ("AssumeRoleWithWebIdentity", Some(read?))
         }
     };
+
     let role = &assumed.role;
     let seconds = role.duration.map(|duration| duration.as_secs().to_string());
     let parameters = [
@@ -37,6 +38,7 @@ pub(crate) fn request(assumed: &AssumedRole, host: &str, region: &str) -> Result
     ];
     let present = parameters.into_iter().filter_map(|(name, value)| Some((name, value?)));
     let body = form_urlencoded::Serializer::new(String::new()).extend_pairs(present).finish();
+
     let head = Request::post("/").header(CONTENT_TYPE, "application/x-www-form-urlencoded");
     let head = head.header(PAYLOAD_HASH, sha256_hex(body.as_bytes()));
     let mut request = head.body(Bytes::from(body)).expect("the headers are ASCII");
@@ -48,7 +50,8 @@ pub(crate) fn request(assumed: &AssumedRole, host: &str, region: &str) -> Result
 
 /// Returns the key, and its lifetime by the node's clock.
 pub(crate) fn parse(response: &Response<Bytes>) -> Result<(Key, Duration), Error> {
-    let (xml, status) = (String::from_utf8_lossy(response.body()), response.status());
+    let xml = String::from_utf8_lossy(response.body());
+    let status = response.status();
     if let Some((key, expires)) = credentials(&xml) {
         key.check()?;
         let date = response.headers().get(DATE).and_then(|date| httpdate::parse_http_date(date.to_str().ok()?).ok());

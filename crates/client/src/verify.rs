@@ -42,7 +42,8 @@ async fn call(connection: &Connection) -> Result<Option<String>, Error> {
     let request = Request::post(format!("/{SERVICE}/ListStreams")).header(CONTENT_TYPE, "application/grpc");
     let request = request.header("te", "trailers").body(EMPTY_MESSAGE.to_owned()).expect("a constant request is valid");
     let response = connection.send(request).await?;
-    let (status, headers) = (response.status(), response.headers());
+    let status = response.status();
+    let headers = response.headers();
     Ok(if headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc")) {
         let is_missing = headers.get("grpc-status").is_some_and(|code| code == UNIMPLEMENTED);
         is_missing.then(|| format!("its gRPC server has no {SERVICE}"))

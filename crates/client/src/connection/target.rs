@@ -58,7 +58,8 @@ impl Target {
 /// Checks `url` and applies the settings to it.
 fn endpoint(url: &str, config: &ClientConfig) -> Result<Endpoint, Error> {
     let is_valid = |uri: &Uri| {
-        let (host, authority) = (uri.host().unwrap_or_default(), uri.authority().map_or("", |part| part.as_str()));
+        let host = uri.host().unwrap_or_default();
+        let authority = uri.authority().map_or("", |part| part.as_str());
         matches!(uri.scheme_str(), Some("http" | "https"))
             && !host.is_empty()
             && (authority == host || (uri.port().is_some() && !authority.contains('@')))

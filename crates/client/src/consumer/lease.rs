@@ -1,4 +1,8 @@
 //! One shard of a worker: its events and its checkpoints.
+//!
+//! A record passes three places on its way to the application: the session's [`Queue`], `received`, where it is
+//! de-aggregated, and [`Ready`], where it waits for its batch. Records that did not fit into the queue come from a
+//! [`Refetch`] instead. Each place is a field of the lease, so a cancelled [`Lease::next`] loses nothing.
 
 use super::queue::{Item, Queue, Received, Stop};
 use super::ready::Ready;
@@ -60,12 +64,19 @@ pub struct Lease {
     ready: Ready,
     /// The positions of the last batch.
     delivered: Vec<Position>,
-    /// Reads the records that the session dropped, up to this sequence number.
-    gap: Option<(Follower, String)>,
+    refetch: Option<Refetch>,
     expiry: Option<ExpiryWatch>,
     trimmed: Option<TrimGap>,
     /// Dropping it tells the lease's task to hand the shard over.
     _held: oneshot::Sender<()>,
+}
+
+/// Reads the records again that the session has dropped, because the queue was full.
+#[derive(Debug)]
+struct Refetch {
+    follower: Follower,
+    /// The sequence number of the last dropped record. The queue continues after it.
+    last: String,
 }
 
 /// What one step of reading has found.
@@ -83,13 +94,18 @@ impl Lease {
         id: proto::Lease,
         checkpoint: Option<RecordPosition>,
     ) -> (Lease, Arc<Shared>, impl Future<Output = ()> + use<>) {
+        // For a shard without a checkpoint, the grant has the group's start in that field.
         let start = checkpoint.as_ref().and_then(Start::of_grant);
         let checkpoint = checkpoint.filter(|_| start.is_none());
         let initial_checkpoint = checkpoint.map(|at| Position::new(at.sequence_number, at.sub_sequence_number));
-        let (shard_id, stored) = (id.shard_id.as_str().into(), Mutex::new(initial_checkpoint.clone()));
+
+        let shard_id = id.shard_id.as_str().into();
+        let stored = Mutex::new(initial_checkpoint.clone());
         let shared = Arc::new(Shared { group: Arc::clone(group), id, queue: watch::Sender::default(), stored });
         let (held, dropped) = oneshot::channel();
-        let task = Arc::clone(&shared).keep(dropped);
+        let task = Arc::clone(&shared).run_in_background(dropped);
+
+        // The point from which records could have expired unread.
         let mark = match (&initial_checkpoint, start) {
             (Some(checkpoint), _) => Mark::at(checkpoint),
             _ if !group.was_unattended => Mark::now(),
@@ -106,7 +122,7 @@ impl Lease {
             expiry: group.config.report_expiry.then(|| ExpiryWatch::new(mark)),
             ready: Ready::new(&group.config, &group.waiting_bytes),
             delivered: Vec::new(),
-            gap: None,
+            refetch: None,
             trimmed: None,
             _held: held,
         };
@@ -150,7 +166,10 @@ impl Lease {
         self.shared.stopped(Stop::Lost)
     }
 
-    /// Waits for the next event. Not calling it pauses only this shard. Cancel-safe.
+    /// Waits for the next event. Not calling it pauses only this shard, and the lease is renewed meanwhile.
+    ///
+    /// It has no time limit, so on an idle shard it waits until a record arrives or the lease ends. An outage that
+    /// outlasts the lease time gives [`Event::LeaseLost`]. It is cancel-safe: a cancelled call loses no record.
     ///
     /// # Errors
     /// If the stream is deleted or access is denied. [`ErrorKind::Corrupt`] follows the last record before a corrupt
@@ -168,6 +187,7 @@ impl Lease {
         }
     }
 
+    /// Takes steps until a batch is due, or the shard has ended.
     async fn read(&mut self) -> Result<Event, Error> {
         loop {
             let step = if self.ready.is_empty() {
@@ -186,18 +206,19 @@ impl Lease {
         }
     }
 
-    /// Cancel-safe.
+    /// Moves the oldest records that are not ready yet by one place. Cancel-safe.
     async fn step(&mut self) -> Result<Step, Error> {
         if self.received.is_some() {
             self.unpack_received().await
-        } else if self.gap.is_some() {
-            self.read_gap().await
+        } else if self.refetch.is_some() {
+            self.read_dropped().await
         } else {
             self.read_queue().await
         }
     }
 
     async fn unpack_received(&mut self) -> Result<Step, Error> {
+        // All waits come before the records leave `received`, which keeps this cancel-safe.
         let group = &self.shared.group;
         let deaggregate = group.config.deaggregate;
         let stored = self.received.as_ref().map_or(&[][..], |received| &received.records[..]);
@@ -211,6 +232,8 @@ impl Lease {
         let (mut records, dropped) =
             if deaggregate { unpack(stored, range) } else { (stored.into_iter().map(Record::whole).collect(), 0) };
         group.followers.client.monitor.dropped(&self.shard_id, dropped);
+
+        // A checkpoint inside an aggregate makes the server send all of that aggregate again.
         if let Some(checkpoint) = &self.initial_checkpoint {
             records.drain(..checkpoint.count_processed(&records, deaggregate));
         }
@@ -218,24 +241,24 @@ impl Lease {
         Ok(Step::Progress)
     }
 
-    async fn read_gap(&mut self) -> Result<Step, Error> {
-        let Some((follower, last)) = &mut self.gap else { return Ok(Step::Progress) };
+    async fn read_dropped(&mut self) -> Result<Step, Error> {
+        let Some(Refetch { follower, last }) = &mut self.refetch else { return Ok(Step::Progress) };
         let received = follower.next().await;
         if received.as_ref().is_err_and(|error| matches!(error.kind(), ErrorKind::Corrupt | ErrorKind::NotFound)) {
-            // The next read fails again.
+            // Deliver the waiting records first. The next step gets the same error.
             return if self.ready.is_empty() { self.start_over().await.map(Step::Final) } else { Ok(Step::EndOfBatch) };
         }
         let Some(mut message) = received? else {
-            self.gap = None;
+            self.refetch = None;
             return Ok(Step::Progress);
         };
 
         let trimmed = follower.trimmed.take();
-        let is_filled = trimmed.is_some_and(|gap| numeric(&gap.last.to_string()) >= numeric(last))
+        let is_complete = trimmed.is_some_and(|gap| numeric(&gap.last.to_string()) >= numeric(last))
             || message.records.last().is_some_and(|end| numeric(&end.sequence_number) >= numeric(last));
         message.records.retain(|record| numeric(&record.sequence_number) <= numeric(last));
         self.received = Some(Received::new(message.records, message.millis_behind_latest));
-        self.gap.take_if(|_| is_filled);
+        self.refetch.take_if(|_| is_complete);
         trimmed.into_iter().for_each(|gap| self.pass_trimmed(gap));
         Ok(Step::Progress)
     }
@@ -252,7 +275,7 @@ impl Lease {
             Some(Item::Records(received)) => self.received = Some(received),
             Some(Item::Gap(first, last)) => {
                 let follower = self.shared.group.followers.follow(&self.shard_id, At::AtSequenceNumber(first));
-                self.gap = Some((follower, last));
+                self.refetch = Some(Refetch { follower, last });
             }
             Some(Item::Trimmed(gap)) => self.pass_trimmed(gap),
             Some(Item::Corrupt(error)) => return Err(error),
@@ -273,7 +296,8 @@ impl Lease {
         Batch { shard_id: Arc::clone(&self.shard_id), records, lag }
     }
 
-    /// Ends a lease whose dropped records cannot be read again. The session has passed them, so it will not report them.
+    /// Gives up a lease whose dropped records are corrupt or gone. The Consume call is already past them, so only a new
+    /// grant makes the server read from the checkpoint and report them.
     async fn start_over(&mut self) -> Result<Event, Error> {
         self.check_expiry().await;
         match self.shared.store(self.shared.processed(), Release::HandOver).await {
@@ -302,7 +326,7 @@ impl Lease {
     }
 
     /// Notes that the records up to `position` are processed. The next periodic checkpoint stores it, and so does
-    /// releasing or dropping the lease.
+    /// releasing or dropping the lease. It never blocks, and ignores a position before the last marked one.
     pub fn mark_processed(&self, position: Position) {
         self.shared.queue.send_if_modified(|queue| {
             queue.processed = queue.processed.take().max(Some(position));
@@ -311,6 +335,9 @@ impl Lease {
     }
 
     /// Stores a checkpoint durably. A position at or before the stored checkpoint changes nothing.
+    ///
+    /// It waits for an earlier checkpoint of this lease, and then until a majority of the replicas has the new one. If
+    /// it is cancelled or fails with a transient error, the checkpoint may be stored or not. Repeating it is safe.
     ///
     /// # Errors
     /// [`ErrorKind::LeaseLost`], [`ErrorKind::InvalidArgument`] for a position of another shard, or a transient error
@@ -321,13 +348,20 @@ impl Lease {
 
     /// Stores the position from [`mark_processed`](Self::mark_processed), and hands the shard over to its next owner.
     ///
+    /// It waits as [`checkpoint`](Self::checkpoint) does. If it is cancelled or fails, the lease is dropped, which
+    /// tries the handover again in the background.
+    ///
     /// # Errors
     /// As for [`checkpoint`](Self::checkpoint).
     pub async fn release(self) -> Result<(), Error> {
         self.shared.store(self.shared.processed(), Release::HandOver).await
     }
 
-    /// Marks the shard as processed to its end, after [`Event::ShardEnded`]. The lease ends.
+    /// Marks the shard as processed to its end, after [`Event::ShardEnded`]. The lease ends, and the shard's children
+    /// can start.
+    ///
+    /// It waits as [`checkpoint`](Self::checkpoint) does. If it is cancelled or fails, drop the lease. Unless the call
+    /// has taken effect, the shard's next owner continues from its checkpoint and finishes it.
     ///
     /// # Errors
     /// As for [`checkpoint`](Self::checkpoint).
@@ -342,6 +376,7 @@ impl Drop for Lease {
         let stored = self.shared.stored.try_lock().ok().and_then(|stored| stored.clone());
         let done = stored.max(queue.processed.clone());
         let unprocessed = self.delivered.iter().find(|position| Some(*position) > done.as_ref());
+
         if let Some((first, last)) = unprocessed.zip(self.delivered.last())
             && queue.stop.is_none()
             && !queue.is_released
@@ -379,7 +414,8 @@ impl Shared {
         });
     }
 
-    /// After a pause of the process, the application can run before the session has noticed the lapse.
+    /// Stops the lease if the renewals have failed for a lease time. The session does that too, but after a pause of
+    /// the whole process, the application may run first.
     fn stop_if_lapsed(&self) {
         let is_lost = self.queue.borrow().stop == Some(Stop::Lost);
         if !is_lost && self.group.tenure.lock().has_lapsed() {
@@ -387,6 +423,7 @@ impl Shared {
         }
     }
 
+    /// Completes once the lease has stopped for the reason `at_least`, or a greater one.
     pub fn stopped(self: &Arc<Self>, at_least: Stop) -> impl Future<Output = ()> + use<> {
         let shared = Arc::downgrade(self);
         let mut queue = self.queue.subscribe();
@@ -406,12 +443,15 @@ impl Shared {
         self.queue.borrow().processed.clone()
     }
 
+    /// Stores `position` if it is after the stored checkpoint. Unless `release` is `Unspecified`, it also ends the
+    /// lease.
     fn store(&self, position: Option<Position>, release: Release) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async move {
             let mut stored = self.stored.lock().await;
             if self.queue.borrow().stop == Some(Stop::Lost) {
                 return Err(Error::new(ErrorKind::LeaseLost, format!("the lease on {} has ended", self.id.shard_id)));
             }
+
             let position = position.filter(|position| Some(position) > stored.as_ref());
             if position.is_none() && release == Release::Unspecified {
                 return Ok(());
@@ -430,9 +470,10 @@ impl Shared {
         let lease = Some(self.id.clone());
         let request = CheckpointRequest { lease, position: position.map(encode), release: release.into() };
         if release != Release::Unspecified {
-            // The server's event about this release can overtake the response.
+            // The event `Released` can arrive before the response, and must not be logged as a lost lease.
             self.queue.send_modify(|queue| queue.is_released = true);
         }
+
         let client = self.group.control();
         let result = client.call(request, |c, request| async move { c.groups().checkpoint(request).await }).await;
         match &result {
@@ -444,13 +485,15 @@ impl Shared {
         result.map(drop)
     }
 
-    /// Stops the lease if the server has revoked or ended it. Only a checkpoint reports that ahead of the events.
+    /// Asks the server whether it has revoked or ended the lease, and stops it if so. An empty checkpoint does that, on
+    /// a connection where it does not wait behind records.
     pub async fn confirm(&self) {
-        // An outage also fails the renewals, which end the lease.
+        // A failure needs no handling. An outage also fails the renewals, and their lapse ends the lease.
         drop(self.send_checkpoint(None, Release::Unspecified).await);
     }
 
-    async fn keep(self: Arc<Self>, dropped: oneshot::Receiver<()>) {
+    /// The lease's own task. It ends with the lease.
+    async fn run_in_background(self: Arc<Self>, dropped: oneshot::Receiver<()>) {
         tokio::select! {
             () = self.store_until_released(dropped) => {}
             () = self.confirm_while_events_are_late() => {}
@@ -467,6 +510,7 @@ impl Shared {
         }
     }
 
+    /// Stores the marked position at each interval. When the application drops the lease, it hands the shard over.
     async fn store_until_released(self: &Arc<Self>, mut dropped: oneshot::Receiver<()>) {
         let interval = self.group.config.checkpoint_interval.map(|interval| interval.max(Duration::from_millis(1)));
         let mut lost = std::pin::pin!(self.stopped(Stop::Lost));
@@ -477,26 +521,31 @@ impl Shared {
                 _ = &mut dropped => Release::HandOver,
                 () = tokio::time::sleep(interval.unwrap_or_default()), if interval.is_some() => Release::Unspecified,
             };
-            match self.store(self.processed(), release).await {
-                Ok(()) => {}
-                Err(error) if error.kind() == ErrorKind::LeaseLost => {
-                    let processed = self.processed();
-                    if processed > *self.stored.lock().await {
-                        let shard = self.id.shard_id.as_str();
-                        tracing::warn!(shard, "lost a lease: its records since the last checkpoint may repeat");
-                    }
-                }
-                Err(error) => {
-                    tracing::warn!(shard = self.id.shard_id, %error, "a checkpoint failed");
-                    if release == Release::HandOver {
-                        // Nobody processes the shard, but the worker would keep renewing its lease.
-                        self.group.abandoned.send_replace(Some(error));
-                    }
-                }
+
+            if let Err(error) = self.store(self.processed(), release).await {
+                self.report_failure(error, release).await;
             }
             if release == Release::HandOver {
                 return self.stop(Stop::Lost);
             }
+        }
+    }
+
+    /// Handles the failure of a background checkpoint, which has no caller to return it to.
+    async fn report_failure(&self, error: Error, release: Release) {
+        let shard = self.id.shard_id.as_str();
+        if error.kind() == ErrorKind::LeaseLost {
+            let processed = self.processed();
+            if processed > *self.stored.lock().await {
+                tracing::warn!(shard, "lost a lease: its records since the last checkpoint may repeat");
+            }
+            return;
+        }
+
+        tracing::warn!(shard, %error, "a checkpoint failed");
+        if release == Release::HandOver {
+            // The session would keep renewing a lease that no task processes. This makes it join again instead.
+            self.group.abandoned.send_replace(Some(error));
         }
     }
 }

@@ -43,8 +43,11 @@ pub(super) enum Item {
 /// Why a lease yields no more records. A greater reason replaces a lesser one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Stop {
+    /// The worker still owns the shard, and should release it.
     Handover,
+    /// The same, because the application has called `shutdown`.
     Shutdown,
+    /// The worker no longer owns the shard, whether it has released or lost it.
     Lost,
 }
 
@@ -57,7 +60,7 @@ pub(super) struct Queue {
     pub processed: Option<Position>,
     /// Set once the worker has tried to end the lease itself.
     pub is_released: bool,
-    /// Set from a key error until the next item.
+    /// Counts the shard as waiting for a master key, from that error until the next item.
     pub key_wait: Option<KeyWait>,
 }
 
@@ -66,17 +69,20 @@ fn bytes(records: &[Record]) -> usize {
 }
 
 impl Queue {
-    /// Whether waiting would turn the next records from a new gap into queued records.
+    /// Whether the session should wait for space. After a gap has begun, waiting is useless: further records only
+    /// extend it.
     pub fn is_full(&self, bytes_max: usize) -> bool {
         self.bytes > bytes_max && !matches!(self.items.back(), Some(Item::Gap(..)))
     }
 
-    /// Joins consecutive records, or a handler with a cost for each call would get one event at a time and fall behind.
+    /// Consecutive records become one item. Otherwise a handler with a fixed cost for each call would get one event at
+    /// a time, and fall behind.
     pub fn push(&mut self, item: Item, bytes_max: usize) {
         self.key_wait = None;
         if self.stop.is_some() {
             return;
         }
+
         let Item::Records(received) = item else { return self.items.push_back(item) };
         let Some((first, last)) = received.records.first().zip(received.records.last()) else { return };
         if let Some(Item::Gap(_, end)) = self.items.back_mut() {

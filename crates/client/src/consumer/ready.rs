@@ -10,7 +10,8 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Above this total, a lease with more than an equal share stops waiting. The others hold at most as much again.
+/// Once all leases together hold more than this, each one with more than an equal share delivers its batch early. The
+/// other leases can add at most this much, so the total stays near twice the limit.
 const WAITING_BYTES_MAX: usize = 64 << 20;
 
 #[derive(Debug)]

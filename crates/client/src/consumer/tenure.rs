@@ -26,7 +26,8 @@ impl Tenure {
         Instant::now() >= self.ends_at()
     }
 
-    /// A lapse is final, because a lease that has seen it has stopped.
+    /// Counts from `sent_at`, because the server's lease time began no earlier. A lapse is final, because a lease that
+    /// has seen it has stopped.
     pub fn renew(&mut self, sent_at: Instant, lease_time: Duration) {
         if !self.has_lapsed() {
             self.renewed_at = sent_at;
@@ -34,6 +35,7 @@ impl Tenure {
         }
     }
 
+    /// Notes that the session has stopped reading events, because a queue is full.
     pub fn hold_up(&mut self) {
         self.held_up_at = Some(Instant::now());
     }

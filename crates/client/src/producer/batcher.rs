@@ -1,8 +1,11 @@
 //! Decides what a producer sends, so that no record overtakes an earlier one with the same key. It does no I/O.
 //!
-//! The hash key space is divided into lanes, one per shard if records are aggregated. A lane has at most one round of
-//! entries in flight. When all results of the round are known, its unacknowledged entries are sent again, before any
-//! other record of the lane. They may have been written, so they keep their records and their identity.
+//! An *entry* is what the server stores as one record: a single record, or an aggregate. The hash key space is divided
+//! into *lanes*, one per shard if records are aggregated. A lane sends its entries in *rounds*, and has at most one in
+//! flight. A *batch* is one message, with the new rounds of several lanes.
+//!
+//! When all outcomes of a round are known, its unacknowledged entries are sent again, before any other record of the
+//! lane. They may have been written, so they keep their records and their identity.
 //!
 //! Within a round, the server orders the entries of one partition key and blocks those behind a failure. It cannot see
 //! the keys inside an aggregate, so a key that is in an aggregate is in no other entry of the round.
@@ -10,36 +13,35 @@
 //! An aggregate counts only if its shard covers all its keys (see `aggregation`). If that shard is unknown, the round
 //! waits for a new list of shards. The lanes follow the new list once no entry is unfinished.
 
+mod outcomes;
+
 use super::failures::Failure;
-use super::lane::{Lane, Outcome, Pending, Round};
-use super::progress::{ShardProgress, throttling_shard};
+use super::lane::{Entry, Lane, Outcome, Pending, Round};
+use super::progress::ShardProgress;
 use super::{ProducerConfig, ProducerMetrics, Retry, Stored, UserRecord, Writer};
 use crate::aggregation::{self, ENVELOPE_BYTES, part_bytes};
 use crate::proto::{self, ProduceBatch, ProduceRecord, ProduceWriter, PutEntry};
 use crate::streams::hash_key_range;
-use crate::{Error, ErrorKind, latest};
-use anabranch_proto::latest::ProduceResponse;
+use crate::{Error, ErrorKind};
 use anabranch_types::limits::RECORD_BYTES_DEFAULT;
-use anabranch_types::{HashKey, HashKeyRange, Monotonic, SequenceNumber, WriterId};
+use anabranch_types::{HashKey, HashKeyRange, Monotonic, WriterId};
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
-use std::sync::Arc;
 use std::time::Duration;
 
 /// The server's limit for one batch.
-const BATCH_ENTRIES_MAX: i64 = 5_000;
+const BATCH_ENTRIES_MAX: usize = 5_000;
 /// The lanes without aggregation. Several lanes keep a slow shard from delaying all keys.
 const PLAIN_LANES: u128 = 16;
-/// The pause after a failed round. It doubles up to five times.
-const PAUSE: Duration = Duration::from_millis(50);
-/// The code with which the server rejects a number that its writer has settled.
-const NUMBER_SETTLED: &str = "NumberSettledException";
+
+/// The keys that a round has so far, and whether each is in an aggregate.
+type RoundKeys = HashMap<HashKey, bool>;
 
 /// The first hash key of each lane without aggregation.
 pub(super) fn plain_lanes() -> impl Iterator<Item = HashKey> {
     (0..PLAIN_LANES).map(|at| HashKey(u128::MAX / PLAIN_LANES * at))
 }
 
-/// What the server recognises a resent entry by.
+/// The writer and number by which the server recognises a resent entry.
 pub(super) struct Identity {
     /// `None` for the producer's own writer.
     pub writer: Option<Writer>,
@@ -67,7 +69,7 @@ impl Outgoing {
     }
 }
 
-/// The balance of a Produce call.
+/// How much the server still accepts on this Produce call. It grants more as it finishes entries.
 #[derive(Default)]
 struct Credits {
     entries: i64,
@@ -77,6 +79,13 @@ struct Credits {
 }
 
 impl Credits {
+    fn add(&mut self, entries: u64, bytes: u64) {
+        let signed = |amount: u64| i64::from(u32::try_from(amount).unwrap_or(u32::MAX));
+        self.entries += signed(entries);
+        self.bytes += signed(bytes);
+        self.bytes_max = self.bytes_max.max(self.bytes);
+    }
+
     /// Whether the bytes allow an entry of these records.
     fn cover<T>(&self, entry: &[Pending<T>]) -> bool {
         let bytes = match entry {
@@ -103,10 +112,13 @@ pub(super) struct Batcher<T> {
     cursor: usize,
     /// Whether the lane at `cursor` is due, but lacks credits.
     is_starved: bool,
+    /// Records have IDs, in the order of their puts.
     next_id: u64,
+    /// Entries have numbers, in the order of their sending. A resend gets a new one, but keeps its identity.
     next_number: u64,
     /// Records with lower IDs do not wait for their batch to fill.
     flush_before: u64,
+    /// When any lane last stored a record.
     stored_at: Monotonic,
     progress: ShardProgress,
     pub results: Vec<(T, Result<Stored, Error>)>,
@@ -206,57 +218,7 @@ impl<T> Batcher<T> {
         self.next_lanes = (!starts.iter().eq(self.lanes.iter().map(|lane| &lane.start))).then_some(starts);
     }
 
-    /// Applies a message of the server. Returns the numbers of the failures to acknowledge before the next batch.
-    pub fn receive(&mut self, response: ProduceResponse) -> Vec<u64> {
-        if let Some(granted) = response.credits {
-            let signed = |amount: u64| i64::from(u32::try_from(amount).unwrap_or(u32::MAX));
-            self.credits.entries += signed(granted.records);
-            self.credits.bytes += signed(granted.bytes);
-            self.credits.bytes_max = self.credits.bytes_max.max(self.credits.bytes);
-            self.is_starved = false;
-        }
-        for stored in response.stored {
-            self.set_outcome(stored.number, Outcome::Stored(stored.shard_id.into(), stored.sequence_number.into()));
-        }
-        for range in response.stored_ranges {
-            let (shard_id, mut next) =
-                (Arc::<str>::from(range.shard_id), SequenceNumber::parse(&range.first_sequence_number));
-            for number in range.numbers {
-                let invalid = || Error::new(ErrorKind::Other, "the server returned an invalid sequence number");
-                let stored = |own: &SequenceNumber| Outcome::Stored(Arc::clone(&shard_id), own.to_string().into());
-                self.set_outcome(number, next.as_ref().map_or_else(|_| Outcome::Failed(invalid()), stored));
-                next = next.map(|own| SequenceNumber { counter: own.counter.next(), ..own });
-            }
-        }
-        let mut to_acknowledge = Vec::new();
-        for failed in response.failed {
-            if failed.blocked_by.is_some() {
-                self.set_outcome(failed.number, Outcome::Blocked);
-            } else {
-                to_acknowledge.push(failed.number);
-                let outcome = match latest::error(&failed.error.unwrap_or_default()) {
-                    error if error.kind() == ErrorKind::UnknownOutcome => Outcome::Unknown(error),
-                    error => Outcome::Failed(error),
-                };
-                self.set_outcome(failed.number, outcome);
-            }
-        }
-        to_acknowledge
-    }
-
-    fn set_outcome(&mut self, number: u64, outcome: Outcome) {
-        if let Outcome::Stored(shard_id, _) = &outcome {
-            self.progress.note_stored(shard_id);
-        }
-        let Some((_, lane)) = self.rounds.range(..=number).next_back() else { return };
-        let Some(round) = &mut self.lanes[*lane].round else { return };
-        if let Some((_, slot @ None)) = round.entries.get_mut((number - round.first_number) as usize) {
-            *slot = Some(outcome);
-            round.outcomes_missing -= 1;
-        }
-    }
-
-    /// The bytes for which the call owes a response. One that has not granted credits yet owes that.
+    /// The bytes in flight, or `None` if the call owes no response. A new call owes its first credits, which gives 0.
     pub fn unanswered_bytes(&self) -> Option<usize> {
         let Credits { bytes, bytes_max, .. } = self.credits;
         (bytes_max == 0 || !self.rounds.is_empty()).then(|| usize::try_from(bytes_max - bytes).unwrap_or(0))
@@ -278,8 +240,8 @@ impl<T> Batcher<T> {
     pub fn disconnect(&mut self, error: &Error) {
         self.credits = Credits::default();
         for round in self.lanes.iter_mut().filter_map(|lane| lane.round.as_mut()) {
-            for (_, outcome) in &mut round.entries {
-                outcome.get_or_insert_with(|| Outcome::Unknown(error.clone()));
+            for entry in &mut round.entries {
+                entry.outcome.get_or_insert_with(|| Outcome::Unknown(error.clone()));
             }
             round.outcomes_missing = 0;
         }
@@ -301,95 +263,29 @@ impl<T> Batcher<T> {
     pub fn advance(&mut self, now: Monotonic) {
         self.progress.advance(now);
         for index in 0..self.lanes.len() {
-            if let Some(round) = self.lanes[index].round.as_mut().filter(|round| round.outcomes_missing == 0) {
-                round.completed_at.get_or_insert(now);
-                let is_resolved = round.entries.iter().all(|entry| match entry {
-                    (2.., Some(Outcome::Stored(shard_id, _))) => self.shards.contains_key(&**shard_id),
-                    _ => true,
-                });
-                if is_resolved || self.expires_at(&self.lanes[index]).is_some_and(|at| at <= now) {
-                    self.settle(index, &self.timed_out(), now);
-                }
-            }
-            while self.lanes[index].round.is_none() && self.expires_at(&self.lanes[index]).is_some_and(|at| at <= now) {
-                let Some(records) = self.lanes[index].pop_first() else { break };
-                records.into_iter().for_each(|pending| self.finish(pending, Err(self.timed_out())));
-            }
+            self.settle_if_complete(index, now);
+            self.fail_expired(index, now);
         }
-        if let Some(starts) = self.next_lanes.take_if(|_| !self.lanes.iter().any(Lane::has_entries)) {
-            let old = std::mem::replace(&mut self.lanes, starts.into_iter().map(Lane::new).collect());
-            let mut waiting: Vec<_> = old.into_iter().flat_map(|lane| lane.waiting).collect();
-            waiting.sort_by_key(|pending| pending.id);
-            waiting.into_iter().for_each(|pending| self.enqueue(pending));
-            self.cursor = 0;
+        self.switch_lanes();
+    }
+
+    fn fail_expired(&mut self, index: usize, now: Monotonic) {
+        while self.lanes[index].round.is_none() && self.has_expired(index, now) {
+            let Some(records) = self.lanes[index].pop_first() else { break };
+            records.into_iter().for_each(|pending| self.finish(pending, Err(self.timed_out())));
         }
     }
 
-    /// Ends a lane's complete round. An aggregate in an unknown shard fails with `unresolved`.
-    fn settle(&mut self, index: usize, unresolved: &Error, now: Monotonic) {
-        let Some(round) = self.lanes[index].round.take() else { return };
-        self.rounds.remove(&round.first_number);
-        let (mut records, mut has_failed) = (round.records.into_iter(), false);
-        let (mut resends, mut misrouted) = (Vec::<Vec<_>>::new(), Vec::new());
-        for (count, outcome) in round.entries {
-            if matches!(outcome, Some(Outcome::Unknown(_))) {
-                records.as_mut_slice()[0].unconfirmed_since.get_or_insert(round.sent_at);
-            }
-            let covers =
-                |range: &HashKeyRange| records.as_slice()[..count].iter().all(|record| range.contains(record.hash));
-            let result = match outcome {
-                Some(Outcome::Stored(shard_id, number)) if count == 1 => Some(Ok((shard_id, number))),
-                Some(Outcome::Stored(shard_id, number)) => match self.shards.get(&*shard_id).map(covers) {
-                    Some(true) => Some(Ok((shard_id, number))),
-                    Some(false) => {
-                        self.metrics.aggregates_misrouted += 1;
-                        has_failed = true;
-                        misrouted.extend(records.by_ref().take(count));
-                        continue;
-                    }
-                    None => Some(Err(unresolved.clone())),
-                },
-                // The server cannot know whether it has this record. Storing it twice is better than losing it.
-                Some(Outcome::Failed(error)) if error.code() == Some(NUMBER_SETTLED) => {
-                    records.as_mut_slice()[0].identity = None;
-                    None
-                }
-                Some(Outcome::Failed(error) | Outcome::Unknown(error)) if self.config.retry.applies_to(&error) => {
-                    if let Some(shard_id) = throttling_shard(&error) {
-                        self.lanes[index].throttled_by = Some(shard_id);
-                    }
-                    self.metrics.last_error = Some(error);
-                    has_failed = true;
-                    None
-                }
-                Some(Outcome::Failed(error) | Outcome::Unknown(error)) => Some(Err(error)),
-                Some(Outcome::Blocked) | None => None,
-            };
-            let records = records.by_ref().take(count);
-            let Some(result) = result else {
-                resends.push(records.collect());
-                continue;
-            };
-            if result.is_ok() {
-                self.stored_at = now;
-                self.lanes[index].stored_at = now;
-                self.metrics.kinesis_records_stored += 1;
-                self.metrics.last_error.take_if(|_| !has_failed);
-            }
-            for (sub_sequence_number, pending) in (0..).zip(records) {
-                let stored = |(shard_id, sequence_number)| Stored { shard_id, sequence_number, sub_sequence_number };
-                self.finish(pending, result.clone().map(stored));
-            }
-        }
-        for pending in resends.iter_mut().flatten().chain(&mut misrouted) {
-            pending.failing_since = pending.failing_since.or(has_failed.then_some(round.sent_at));
-            self.metrics.records_retried += 1;
-        }
-        let lane = &mut self.lanes[index];
-        lane.requeue(resends, misrouted);
-        lane.throttled_by.take_if(|_| lane.resends.is_empty());
-        lane.paused_until = if has_failed { now + PAUSE * (1 << lane.failed_rounds.min(5)) } else { now };
-        lane.failed_rounds = if has_failed { lane.failed_rounds.saturating_add(1) } else { 0 };
+    /// Moves the waiting records to the next lanes. It waits until no entry is unfinished, because a record in a new
+    /// lane could overtake one that an old lane sends again.
+    fn switch_lanes(&mut self) {
+        let Some(starts) = self.next_lanes.take_if(|_| !self.lanes.iter().any(Lane::has_entries)) else { return };
+        let old = std::mem::replace(&mut self.lanes, starts.into_iter().map(Lane::new).collect());
+        self.cursor = 0;
+
+        let mut waiting: Vec<_> = old.into_iter().flat_map(|lane| lane.waiting).collect();
+        waiting.sort_by_key(|pending| pending.id);
+        waiting.into_iter().for_each(|pending| self.enqueue(pending));
     }
 
     fn finish(&mut self, pending: Pending<T>, result: Result<Stored, Error>) {
@@ -409,12 +305,17 @@ impl<T> Batcher<T> {
         Error::new(ErrorKind::TimedOut, format!("the record's retries timed out: {cause}"))
     }
 
-    /// When the lane's oldest record fails, unless the server owes its result.
+    fn has_expired(&self, index: usize, now: Monotonic) -> bool {
+        self.expires_at(&self.lanes[index]).is_some_and(|at| at <= now)
+    }
+
+    /// When the lane's oldest record times out. It never does while the server owes its outcome.
     fn expires_at(&self, lane: &Lane<T>) -> Option<Monotonic> {
         let Retry::For(limit) = self.config.retry else { return None };
         if let Some(round) = &lane.round {
             return Some(round.completed_at?.plus(limit));
         }
+
         let first = lane.first()?;
         let since = match first.failing_since {
             Some(since) => {
@@ -442,7 +343,7 @@ impl<T> Batcher<T> {
         Some(filled_at.max(lane.paused_until))
     }
 
-    /// Whether only its buffer time has made the lane due.
+    /// Whether the lane is due because its buffer time is over, and not because it is full, flushed or resending.
     fn has_waited_out(&self, lane: &Lane<T>, now: Monotonic) -> bool {
         let is_due = |buffer_time| self.due_at(lane, buffer_time).is_some_and(|at| at <= now);
         is_due(self.config.max_buffer_time) && !is_due(Duration::MAX)
@@ -464,6 +365,7 @@ impl<T> Batcher<T> {
         let batch = ProduceBatch { batch: self.next_number, ..ProduceBatch::default() };
         let mut outgoing = Outgoing { batch, writers: HashMap::new() };
         self.is_starved = false;
+
         // With a timer for each lane, a steady trickle would leave in many small batches, and each costs a log entry.
         let leave_together = self.lanes.iter().any(|lane| self.has_waited_out(lane, now));
         let buffer_time = if leave_together { Duration::ZERO } else { self.config.max_buffer_time };
@@ -472,12 +374,14 @@ impl<T> Batcher<T> {
                 continue;
             }
             if !self.may_send() || !self.start_round(index, &mut outgoing, now) {
-                // Later lanes must not take the credits that this one waits for. A full batch is no such reason.
+                // This lane goes first next time, so that the others cannot take all the credits. If the batch has
+                // records, it may only be full, and the caller takes another one.
                 self.cursor = index;
                 self.is_starved = outgoing.batch.records.is_empty();
                 break;
             }
         }
+
         if outgoing.batch.records.is_empty() {
             return None;
         }
@@ -485,78 +389,115 @@ impl<T> Batcher<T> {
         Some(ProduceBatch { settled_below, ..outgoing.batch })
     }
 
-    /// Returns whether the lane's first record fit.
+    /// Adds a round of the lane to `outgoing`. Returns `false` if not even its first entry fits.
     fn start_round(&mut self, index: usize, outgoing: &mut Outgoing, now: Monotonic) -> bool {
-        let (first_number, mut records, mut entries) = (self.next_number, Vec::new(), Vec::new());
-        // The keys in the earlier entries, and whether each is in an aggregate.
-        let mut earlier = HashMap::new();
+        let first_number = self.next_number;
         let is_resend = !self.lanes[index].resends.is_empty();
         if !is_resend {
             self.lanes[index].numbered_from = first_number;
         }
-        while self.credits.entries > 0 && (outgoing.batch.records.len() as i64) < BATCH_ENTRIES_MAX {
-            let at = records.len();
+
+        let mut records = Vec::new();
+        let mut entries = Vec::new();
+        let mut keys = RoundKeys::new();
+        while self.credits.entries > 0 && outgoing.batch.records.len() < BATCH_ENTRIES_MAX {
+            let start = records.len();
             if is_resend {
-                let entry = self.lanes[index].resends.pop_front_if(|entry| {
-                    self.credits.cover(entry) && now < entry[0].resends_end_at(self.config.retry)
-                });
-                records.extend(entry.into_iter().flatten());
+                self.take_resend(index, now, &mut records);
             } else {
-                let count = self.entry_length(&self.lanes[index].waiting, &earlier);
-                let lane = &mut self.lanes[index];
-                records.extend(std::iter::from_fn(|| lane.pop()).take(count));
-                if self.config.aggregate && !lane.waiting.is_empty() {
-                    earlier.extend(records[at..].iter().flat_map(Pending::keys).map(|key| (key, count > 1)));
-                }
+                self.take_waiting(index, &mut keys, &mut records);
             }
-            let count = records.len() - at;
-            if count == 0 {
+            let entry = &mut records[start..];
+            if entry.is_empty() {
                 break;
             }
-            let UserRecord { partition_key, explicit_hash_key, mut data } = records[at].record.clone();
-            if count > 1 {
-                data = aggregation::encode(records[at..].iter().map(|pending| &pending.record));
-            }
-            self.credits.entries -= 1;
-            self.credits.bytes -= (partition_key.len() + data.len()) as i64;
-            let entry =
-                PutEntry { partition_key, explicit_hash_key: explicit_hash_key.map(|key| key.to_string()), data };
-            let identity = records[at].identity.get_or_insert(Identity { writer: None, number: self.next_number });
-            outgoing.push(self.next_number, identity, entry);
-            self.next_number += 1;
-            entries.push((count, None));
+            self.send_entry(entry, outgoing);
+            entries.push(Entry { count: entry.len(), outcome: None });
         }
+        if entries.is_empty() {
+            return false;
+        }
+
         let outcomes_missing = entries.len();
-        if outcomes_missing > 0 {
-            self.rounds.insert(first_number, index);
-            let round = Round { first_number, records, entries, outcomes_missing, sent_at: now, completed_at: None };
-            self.lanes[index].round = Some(round);
+        let round = Round { first_number, records, entries, outcomes_missing, sent_at: now, completed_at: None };
+        self.lanes[index].round = Some(round);
+        self.rounds.insert(first_number, index);
+        true
+    }
+
+    /// Appends the lane's next resend to `records`, if the credits cover it and it is not too late.
+    fn take_resend(&mut self, index: usize, now: Monotonic, records: &mut Vec<Pending<T>>) {
+        let entry = self.lanes[index]
+            .resends
+            .pop_front_if(|entry| self.credits.cover(entry) && now < entry[0].resends_end_at(self.config.retry));
+        records.extend(entry.into_iter().flatten());
+    }
+
+    /// Appends the waiting records that form the lane's next entry to `records`, and adds their keys to `keys`.
+    fn take_waiting(&mut self, index: usize, keys: &mut RoundKeys, records: &mut Vec<Pending<T>>) {
+        let count = self.entry_length(&self.lanes[index].waiting, keys);
+        let start = records.len();
+        let lane = &mut self.lanes[index];
+        records.extend(std::iter::from_fn(|| lane.pop()).take(count));
+        if self.config.aggregate && !lane.waiting.is_empty() {
+            keys.extend(records[start..].iter().flat_map(Pending::keys).map(|key| (key, count > 1)));
         }
-        outcomes_missing > 0
+    }
+
+    /// Packs `records` into one entry of `outgoing`, and pays its credits. Its first record keeps the entry's identity.
+    fn send_entry(&mut self, records: &mut [Pending<T>], outgoing: &mut Outgoing) {
+        let UserRecord { partition_key, explicit_hash_key, mut data } = records[0].record.clone();
+        if records.len() > 1 {
+            data = aggregation::encode(records.iter().map(|pending| &pending.record));
+        }
+        self.credits.entries -= 1;
+        self.credits.bytes -= (partition_key.len() + data.len()) as i64;
+
+        let entry = PutEntry { partition_key, explicit_hash_key: explicit_hash_key.map(|key| key.to_string()), data };
+        let identity = records[0].identity.get_or_insert(Identity { writer: None, number: self.next_number });
+        outgoing.push(self.next_number, identity, entry);
+        self.next_number += 1;
     }
 
     /// How many of the waiting records form the next entry. 0 ends the round.
-    fn entry_length(&self, waiting: &VecDeque<Pending<T>>, earlier: &HashMap<HashKey, bool>) -> usize {
+    fn entry_length(&self, waiting: &VecDeque<Pending<T>>, keys: &RoundKeys) -> usize {
         let Some(first) = waiting.front() else { return 0 };
-        let (credit, size_max) = (usize::try_from(self.credits.bytes).unwrap_or(0), self.config.max_aggregate_bytes);
         if self.config.aggregate {
-            let sent_as = |pending: &Pending<T>| match earlier.is_empty() {
-                true => None,
-                false => pending.keys().filter_map(|key| earlier.get(&key)).max(),
-            };
-            let mut bytes = ENVELOPE_BYTES;
-            let fits = |pending: &&Pending<T>| {
-                bytes += part_bytes(&pending.record);
-                bytes <= size_max.min(credit) && pending.can_aggregate() && sent_as(pending).is_none()
-            };
-            match (waiting.iter().take_while(fits).count(), sent_as(first)) {
-                (count @ 2.., _) => return count,
-                (_, Some(true)) => return 0,
-                // A small record waits for the next round, where it can be aggregated.
-                (_, Some(false)) if first.can_aggregate() && first.record.bytes() < size_max / 2 => return 0,
+            let count = self.aggregate_length(waiting, keys);
+            if count > 1 {
+                return count;
+            }
+
+            let is_small = first.can_aggregate() && first.record.bytes() < self.config.max_aggregate_bytes / 2;
+            match follows_aggregate(first, keys) {
+                // The server could not keep it behind the aggregate, whose keys it cannot see.
+                Some(true) => return 0,
+                // It waits for the next round, where it can be aggregated.
+                Some(false) if is_small => return 0,
                 _ => {}
             }
         }
         usize::from(self.credits.cover(std::slice::from_ref(first)))
     }
+
+    /// How many of the waiting records fit into one aggregate, which shares no key with the rest of the round.
+    fn aggregate_length(&self, waiting: &VecDeque<Pending<T>>, keys: &RoundKeys) -> usize {
+        let credit = usize::try_from(self.credits.bytes).unwrap_or(0);
+        let bytes_max = self.config.max_aggregate_bytes.min(credit);
+        let mut bytes = ENVELOPE_BYTES;
+        let fits = |pending: &&Pending<T>| {
+            bytes += part_bytes(&pending.record);
+            bytes <= bytes_max && pending.can_aggregate() && follows_aggregate(pending, keys).is_none()
+        };
+        waiting.iter().take_while(fits).count()
+    }
+}
+
+/// Whether an earlier entry with one of the record's keys is an aggregate. `None` if the round has no such entry.
+fn follows_aggregate<T>(pending: &Pending<T>, keys: &RoundKeys) -> Option<bool> {
+    // The usual case needs no hash of the partition key.
+    if keys.is_empty() {
+        return None;
+    }
+    pending.keys().filter_map(|key| keys.get(&key)).max().copied()
 }

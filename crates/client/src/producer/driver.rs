@@ -31,7 +31,7 @@ const SERVER_RETRY: Duration = Duration::from_secs(10);
 /// How long a call may owe a response before the producer tries another node, in addition to the time of its unconfirmed
 /// bytes. It exceeds [`SERVER_RETRY`].
 const SHORT_SILENCE: Duration = Duration::from_secs(13);
-/// The same with [`Patience`].
+/// The limit instead of [`SHORT_SILENCE`] if the previous node was just as silent. See [`Patience`].
 const LONG_SILENCE: Duration = Duration::from_secs(30);
 /// The requests that wait for the connection. Each holds a record credit, and the server grants 10,000.
 const REQUESTS_MAX: usize = 1 << 20;
@@ -47,6 +47,7 @@ pub(super) enum Command {
 
 pub(super) struct Waiter {
     pub result: oneshot::Sender<Result<Stored, Error>>,
+    /// The record's share of the buffer, which is freed with its result.
     pub _memory: OwnedSemaphorePermit,
 }
 
@@ -129,12 +130,13 @@ pub(super) fn run(
     drive(driver, metrics)
 }
 
+/// Runs until all producers are dropped and every record has its result.
 async fn drive(mut driver: Driver, metrics: watch::Sender<ProducerMetrics>) {
-    let (mut commands, mut is_open) = (Vec::new(), true);
+    let mut commands = Vec::new();
+    let mut is_open = true;
     while is_open || driver.batcher.metrics.records_pending > 0 {
-        let wakes_at =
-            [driver.batcher.wakes_at(), driver.log.due_at(), driver.gives_up_at()].into_iter().flatten().min();
-        let wait = wakes_at.map(|at| at.saturating_sub(driver.now()).min(SLEEP_MAX));
+        let wait = driver.time_until_due();
+        // The driver owns the calls and the listing, so a branch that loses is only paused.
         tokio::select! {
             count = driver.inbox.recv_many(&mut commands, QUEUE_LENGTH), if is_open => {
                 is_open = count > 0;
@@ -148,9 +150,11 @@ async fn drive(mut driver: Driver, metrics: watch::Sender<ProducerMetrics>) {
             Some(shards) = async { Some(driver.listing.as_mut()?.await) } => driver.receive_shards(shards),
             () = sleep(wait.unwrap_or_default()), if wait.is_some() => {}
         }
+
         driver.end_silent_call();
         driver.send();
         driver.watch_silence();
+
         // The counters first, so that they include every record whose result is known.
         metrics.send_replace(driver.batcher.metrics.clone());
         driver.deliver();
@@ -186,6 +190,13 @@ impl Driver {
         }
     }
 
+    /// How long the driver may sleep if no event arrives. `None` if it has no timer.
+    fn time_until_due(&self) -> Option<Duration> {
+        let timers = [self.batcher.wakes_at(), self.log.due_at(), self.gives_up_at()];
+        let first = timers.into_iter().flatten().min()?;
+        Some(first.saturating_sub(self.now()).min(SLEEP_MAX))
+    }
+
     fn watch_silence(&mut self) {
         let is_waiting = self.call.is_some() && self.batcher.unanswered_bytes().is_some();
         self.silent_since = is_waiting.then(|| self.silent_since.unwrap_or_else(Instant::now));
@@ -217,41 +228,52 @@ impl Driver {
     fn receive(&mut self, response: Result<ProduceResponse, Error>) {
         self.end_silence();
         match response {
-            Ok(response) => {
-                if !response.stored.is_empty() || !response.stored_ranges.is_empty() {
-                    self.call_pauses = None;
-                    self.has_stored = true;
-                }
-                if response.stream_uid != 0 {
-                    self.stream_uid = Some(response.stream_uid);
-                }
-                if let Some(call) = &mut self.call {
-                    call.is_packed = response.packed;
-                }
-                let failure = response.failed.iter().find(|failed| failed.blocked_by.is_none());
-                let error = failure.and_then(|failed| failed.error.as_ref()).map(latest::error);
-                if let Some(error) = error.filter(|error| self.config.retry.applies_to(error)) {
-                    tracing::warn!(stream = self.config.stream, %error, "writing failed; retrying");
-                }
-                for number in self.batcher.receive(response) {
-                    self.request(Step::AcknowledgeFailure(AcknowledgeFailure { number }));
-                }
-                self.prepare_move();
-            }
-            Err(error) => {
-                self.call = None;
-                self.moving = None;
-                self.call_pauses.get_or_insert_default();
-                self.batcher.disconnect(&error);
-                if error.kind() == ErrorKind::NotFound && self.may_change_stream() && self.stream_uid.take().is_some() {
-                    self.listing = None;
-                    self.batcher.forget_shards(self.now());
-                }
-                self.fail_or_retry(error);
-            }
+            Ok(response) => self.receive_results(response),
+            Err(error) => self.end_call(error),
         }
     }
 
+    fn receive_results(&mut self, response: ProduceResponse) {
+        if stores_records(&response) {
+            self.call_pauses = None;
+            self.has_stored = true;
+        }
+        if response.stream_uid != 0 {
+            self.stream_uid = Some(response.stream_uid);
+        }
+        if let Some(call) = &mut self.call {
+            call.is_packed = response.packed;
+        }
+
+        let failure = response.failed.iter().find(|failed| failed.blocked_by.is_none());
+        let error = failure.and_then(|failed| failed.error.as_ref()).map(latest::error);
+        if let Some(error) = error.filter(|error| self.config.retry.applies_to(error)) {
+            tracing::warn!(stream = self.config.stream, %error, "writing failed; retrying");
+        }
+
+        // The server blocks a failed entry's key until the failure is acknowledged.
+        for number in self.batcher.receive(response) {
+            self.request(Step::AcknowledgeFailure(AcknowledgeFailure { number }));
+        }
+        self.prepare_move();
+    }
+
+    /// [`Self::send`] opens the next call, after a pause.
+    fn end_call(&mut self, error: Error) {
+        self.call = None;
+        self.moving = None;
+        self.call_pauses.get_or_insert_default();
+        self.batcher.disconnect(&error);
+
+        // Without the uid, the next call opens whichever stream has the name by then.
+        if error.kind() == ErrorKind::NotFound && self.may_change_stream() && self.stream_uid.take().is_some() {
+            self.listing = None;
+            self.batcher.forget_shards(self.now());
+        }
+        self.fail_or_retry(error);
+    }
+
+    /// Prepares the call that takes over when the current connection is renewed.
     fn prepare_move(&mut self) {
         if self.moving.is_none()
             && let Some(connection) = self.call.as_ref().and_then(|call| call.connection.get())
@@ -274,8 +296,8 @@ impl Driver {
             (Move::Next(_), Err(_)) => self.moving = Some(Move::Next(self.open(sleep(MOVE_PAUSE).boxed()))),
             (previous @ Move::Previous { .. }, Ok(response)) => {
                 self.end_silence();
-                self.has_stored |= !response.stored.is_empty() || !response.stored_ranges.is_empty();
-                // Its credits and its blocked keys end with it.
+                self.has_stored |= stores_records(&response);
+                // No more entries go to the old call, so its credits are void and its failures need no acknowledgement.
                 self.batcher.receive(ProduceResponse { credits: None, ..response });
                 self.moving = Some(previous);
             }
@@ -284,7 +306,8 @@ impl Driver {
         }
     }
 
-    /// A producer that has stored nothing may have opened a stream whose deletion had already begun.
+    /// Whether it may continue in a new stream of the same name. One that has stored nothing always may: it could have
+    /// opened the old stream during its deletion.
     fn may_change_stream(&self) -> bool {
         self.config.reopen_by_name || self.config.retry == Retry::Forever || !self.has_stored
     }
@@ -314,6 +337,7 @@ impl Driver {
         }
     }
 
+    /// Sends the batches that are due, and starts the call and the listing that the other records need.
     fn send(&mut self) {
         let now = self.now();
         self.batcher.advance(now);
@@ -323,6 +347,7 @@ impl Driver {
             }
             self.request(Step::Batch(latest::batch(batch)));
         }
+
         if self.batcher.metrics.records_pending == 0 {
             return;
         }
@@ -330,10 +355,12 @@ impl Driver {
             let pause = self.call_pauses.as_mut().map(Pauses::next).unwrap_or_default();
             self.call = Some(self.open(sleep(pause).boxed()));
         }
+
         if !self.batcher.needs_shards() {
             self.listing_pauses = None;
         } else if self.listing.is_none() {
-            let (client, stream) = (self.client.clone(), self.config.stream.clone());
+            let client = self.client.clone();
+            let stream = self.config.stream.clone();
             let pause = self.listing_pauses.as_mut().map(Pauses::next).unwrap_or_default();
             self.listing = Some(sleep(pause).then(|()| async move { client.list_shards(&stream).await }).boxed());
         }
@@ -342,6 +369,9 @@ impl Driver {
     /// A call that connects after `start`.
     fn open(&self, start: BoxFuture<'static, ()>) -> Call {
         let (requests, mut outbox) = mpsc::channel(REQUESTS_MAX);
+        let open = ProduceRequest { step: Some(Step::Open(self.open_request())) };
+        requests.try_send(open).expect("the channel is open and empty");
+
         let client = self.client.clone();
         let connection = Arc::new(OnceLock::new());
         let used = Arc::clone(&connection);
@@ -349,29 +379,34 @@ impl Driver {
             start.await;
             let connection = client.connect().await?;
             used.get_or_init(|| connection.clone());
+
             let mut records = RecordsClient::new(connection.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
             let opened = records.produce(stream::poll_fn(move |context| outbox.poll_recv(context))).await;
             let opened = opened.map(|response| client.succeeded(&connection, response));
+
             let failed = move |status| client.failed(&connection, status);
             let ended = stream::once(async { Err(Status::unavailable("the server ended the call")) });
             Ok::<_, Error>(opened.map_err(&failed)?.chain(ended).map_err(failed))
         };
+        Call { requests, is_packed: false, responses: opening.try_flatten_stream().boxed(), connection }
+    }
+
+    fn open_request(&self) -> ProduceOpen {
         let record_timeout = match self.config.retry {
             Retry::For(limit) => limit.clamp(Duration::from_secs(1), SERVER_RETRY),
             Retry::Forever => SERVER_RETRY,
         };
-        let open = ProduceOpen {
+        ProduceOpen {
             stream: stream_ref(&self.config.stream).as_ref().map(latest::convert),
             stream_uid: self.stream_uid.unwrap_or(0),
             record_timeout: record_timeout.try_into().ok(),
             writer_id: self.writer_id.clone(),
             packed: true,
             unique_numbers: true,
-        };
-        requests.try_send(ProduceRequest { step: Some(Step::Open(open)) }).expect("the channel is open and empty");
-        Call { requests, is_packed: false, responses: opening.try_flatten_stream().boxed(), connection }
+        }
     }
 
+    /// Passes the new results to their receipts, to the flushes and to the log.
     fn deliver(&mut self) {
         let failures = std::mem::take(&mut self.batcher.failures);
         self.flushes.record(&failures);
@@ -384,4 +419,8 @@ impl Driver {
         }
         self.flushes.complete(|mark| self.batcher.is_flushed(mark));
     }
+}
+
+fn stores_records(response: &ProduceResponse) -> bool {
+    !response.stored.is_empty() || !response.stored_ranges.is_empty()
 }

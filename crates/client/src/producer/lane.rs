@@ -11,7 +11,10 @@ use std::time::Duration;
 
 /// The deduplication window of a busy cluster, two minutes, less the time that a resend may take.
 const RESEND_WINDOW: Duration = Duration::from_secs(100);
+/// The pause after a failed round. It doubles up to five times.
+const PAUSE: Duration = Duration::from_millis(50);
 
+/// A record without a result.
 pub(super) struct Pending<T> {
     /// Increases with each record.
     pub id: u64,
@@ -28,18 +31,20 @@ pub(super) struct Pending<T> {
 }
 
 impl<T> Pending<T> {
-    /// An aggregate has one identity, and consumers need the key of each of its parts.
+    /// Records with a caller's identity stay single, because an aggregate has only one. So do records without a key,
+    /// because consumers need the key of each part.
     pub fn can_aggregate(&self) -> bool {
         self.identity.is_none() && !self.record.partition_key.is_empty()
     }
 
-    /// The record stays behind the earlier ones with its hash key, and those with its partition key.
+    /// The keys by which it is ordered: its hash key and, if that is explicit, also the hash of its partition key.
     pub fn keys(&self) -> impl Iterator<Item = HashKey> + use<T> {
         let of_partition_key = self.record.explicit_hash_key.map(|_| hash_key(&self.record.partition_key));
         std::iter::once(self.hash).chain(of_partition_key)
     }
 
-    /// From when a resend could store the record twice. A longer retry time is the caller's choice of that risk.
+    /// When its resends must stop, because the cluster may have forgotten the first attempt and would store it twice. A
+    /// caller that sets a longer retry time accepts that risk.
     pub fn resends_end_at(&self, retry: Retry) -> Monotonic {
         match (self.unconfirmed_since, retry) {
             (Some(since), Retry::For(limit)) => since.plus(limit.max(RESEND_WINDOW)),
@@ -48,7 +53,9 @@ impl<T> Pending<T> {
     }
 }
 
+/// The server's response to one entry.
 pub(super) enum Outcome {
+    /// The shard and the sequence number.
     Stored(Arc<str>, Arc<str>),
     Failed(Error),
     /// It may have been written.
@@ -57,12 +64,20 @@ pub(super) enum Outcome {
     Blocked,
 }
 
+/// What the server stores as one record: a single record, or an aggregate of several.
+pub(super) struct Entry {
+    /// How many of the round's records it holds.
+    pub count: usize,
+    pub outcome: Option<Outcome>,
+}
+
+/// The entries that a lane has in flight.
 pub(super) struct Round<T> {
     /// The number of the first entry. The others follow without gaps.
     pub first_number: u64,
+    /// In the order of their entries.
     pub records: Vec<Pending<T>>,
-    /// Each entry's number of records, and its outcome.
-    pub entries: Vec<(usize, Option<Outcome>)>,
+    pub entries: Vec<Entry>,
     pub outcomes_missing: usize,
     pub sent_at: Monotonic,
     /// When its last outcome arrived.
@@ -70,13 +85,14 @@ pub(super) struct Round<T> {
 }
 
 pub(super) struct Lane<T> {
+    /// Its first hash key.
     pub start: HashKey,
     pub waiting: VecDeque<Pending<T>>,
     pub waiting_bytes: usize,
     pub round: Option<Round<T>>,
     /// The records of each entry that must be sent again.
     pub resends: VecDeque<Vec<Pending<T>>>,
-    /// No entry of `round` or `resends` has a lower number of the producer's own writer.
+    /// A lower bound of the numbers that the producer's own writer has given to `round` and `resends`.
     pub numbered_from: u64,
     pub failed_rounds: u32,
     pub paused_until: Monotonic,
@@ -111,7 +127,7 @@ impl<T> Lane<T> {
         self.resends.front().map_or(self.waiting.front(), |entry| entry.first())
     }
 
-    /// Removes that record, with the others of its entry.
+    /// Removes the record to send next, with the others of its entry.
     pub fn pop_first(&mut self) -> Option<Vec<Pending<T>>> {
         self.resends.pop_front().or_else(|| self.pop().map(|pending| vec![pending]))
     }
@@ -121,7 +137,19 @@ impl<T> Lane<T> {
         self.round.is_some() || !self.resends.is_empty()
     }
 
-    /// Takes back the unwritten part of a round.
+    /// Sets when the next round may start.
+    pub fn pause_after_round(&mut self, has_failed: bool, now: Monotonic) {
+        if has_failed {
+            self.paused_until = now + PAUSE * (1 << self.failed_rounds.min(5));
+            self.failed_rounds = self.failed_rounds.saturating_add(1);
+        } else {
+            self.paused_until = now;
+            self.failed_rounds = 0;
+        }
+    }
+
+    /// Takes back the unwritten part of a round. Resends keep their entries and identities. Misrouted records wait
+    /// again as new ones, in their original order.
     pub fn requeue(&mut self, resends: Vec<Vec<Pending<T>>>, misrouted: Vec<Pending<T>>) {
         resends.into_iter().rev().for_each(|entry| self.resends.push_front(entry));
         if !misrouted.is_empty() {
