@@ -45,7 +45,8 @@ pub fn dist(workspace: &Workspace, server: Option<&str>) -> anyhow::Result<()> {
 /// Runs `health --round-trip` against a temporary node.
 fn round_trip(server: &Path) -> anyhow::Result<()> {
     let mut dev = isolated(server);
-    dev.args(["dev", "--ephemeral", "--listen", "127.0.0.1:0", "--log-filter", "warn"]);
+    dev.args(["dev", "--ephemeral", "--listen", "127.0.0.1:0"]);
+    dev.args(["--log-filter", "warn,openraft=error,anabranch_audit=off"]);
     let mut node = dev.stdout(Stdio::piped()).spawn()?;
 
     let checked = endpoint(&mut node).and_then(|endpoint| {
