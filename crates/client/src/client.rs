@@ -1,5 +1,6 @@
 //! Chooses an endpoint, and retries calls.
 
+mod crawl;
 mod renewal;
 
 use crate::connection::{Connection, Target};
@@ -33,6 +34,8 @@ struct Current {
     /// The endpoint of `connection`, or else the one to try first.
     index: usize,
     connection: Option<Connection>,
+    /// When a connection was last found to crawl.
+    crawled: Option<Instant>,
 }
 
 impl Client {
@@ -69,12 +72,16 @@ impl Client {
 
     /// A client with the same settings and a connection of its own.
     pub(crate) fn detached(&self) -> Self {
-        let current = Arc::new(Mutex::new(Current { index: self.current.lock().index, connection: None }));
+        let index = self.current.lock().index;
+        let current = Arc::new(Mutex::new(Current { index, ..Current::default() }));
         Client { current, connecting: Arc::default(), ..self.clone() }
     }
 
     /// Returns the current connection. If there is none, it tries each endpoint once. With a role, it also starts or
     /// refreshes the session.
+    ///
+    /// Each endpoint gets [`ClientConfig::connect_timeout`], once its host is resolved. Concurrent calls wait for the
+    /// same attempt. If the call is cancelled, the next one continues with the following endpoint.
     ///
     /// # Errors
     /// [`ErrorKind::Unavailable`], with the cause for each endpoint. [`ErrorKind::Denied`] if the role is rejected.
@@ -115,7 +122,9 @@ impl Client {
                 self.current.lock().index = (index + 1) % self.endpoints.len();
                 match Connection::open(&self.endpoints[index], index, &self.config).await {
                     Ok(connection) => {
-                        *self.current.lock() = Current { index, connection: Some(connection.clone()) };
+                        let mut current = self.current.lock();
+                        current.index = index;
+                        current.connection = Some(connection.clone());
                         return Ok(connection);
                     }
                     Err(cause) => causes.push(format!("{}: {cause}", self.config.endpoints[index])),
@@ -178,6 +187,10 @@ impl Client {
 
     /// Runs a call that is safe to repeat, with failover and retries for up to [`ClientConfig::retry_timeout`].
     ///
+    /// That limit only prevents further attempts. One that has begun runs until the node responds or its connection
+    /// fails, so use a timeout of your own for a strict bound. Dropping the future cancels the call, but it may have
+    /// taken effect.
+    ///
     /// ```no_run
     /// # async fn example(client: anabranch_client::Client) -> Result<(), anabranch_client::Error> {
     /// use anabranch_client::proto::DescribeLimitsRequest;
@@ -188,7 +201,7 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// The error of the last attempt.
+    /// The error of the last attempt. One that is not [retryable](Error::is_retryable) is returned at once.
     pub async fn call<R: Clone, T, F>(&self, request: R, send: impl Fn(Connection, R) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<Response<T>, Status>>,
@@ -199,7 +212,8 @@ impl Client {
     /// Like [`call`](Self::call), but it does not repeat an attempt that may have taken effect.
     ///
     /// # Errors
-    /// The error of the last attempt.
+    /// The error of the last attempt. After [`ErrorKind::UnknownOutcome`], check whether the call has taken effect
+    /// before you repeat it.
     pub async fn call_once<R: Clone, T, F>(&self, request: R, send: impl Fn(Connection, R) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<Response<T>, Status>>,
@@ -216,7 +230,8 @@ impl Client {
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        let (started, mut pauses) = (Instant::now(), Pauses::default());
+        let started = Instant::now();
+        let mut pauses = Pauses::default();
         loop {
             let error = match self.connect().await {
                 Ok(connection) => match send(connection.clone(), request.clone()).await {
@@ -225,6 +240,7 @@ impl Client {
                 },
                 Err(error) => error,
             };
+
             let pause = pauses.next().max(error.retry_after.unwrap_or_default());
             if !may_retry(&error) || started.elapsed().saturating_add(pause) > self.config.retry_timeout {
                 return Err(error);

@@ -53,11 +53,21 @@ pub(crate) struct Identity {
     host: String,
     config: Arc<ClientConfig>,
     /// The socket sends its probes through this. It must not own the channel, or it would never close.
-    _probes: Arc<OnceLock<Channel>>,
+    pub probes: Arc<OnceLock<Channel>>,
     received_bytes: Arc<AtomicUsize>,
     pub renewal: Once,
     /// Cancelled once long calls should move to a newer connection, or when this one is dropped.
     pub replaced: CancellationToken,
+    pub crawl_watch: Once,
+    /// Cancelled once reads should leave this connection, because it delivers almost nothing.
+    pub crawling: CancellationToken,
+}
+
+impl Identity {
+    /// The bytes that its sockets have read. The count wraps.
+    pub fn received_bytes(&self) -> usize {
+        self.received_bytes.load(Ordering::Relaxed)
+    }
 }
 
 impl Drop for Identity {
@@ -81,26 +91,25 @@ impl Connection {
             connect_timeout,
             received_bytes: Arc::clone(&received_bytes),
         };
+
         let connected = tokio::time::timeout(connect_timeout, endpoint.connect_with_connector(connector)).await;
         let connected = connected.map_err(|_| format!("no response in {:?}", config.connect_timeout))?;
         let channel = connected.map_err(|error| root_cause(&error))?;
+
         let host = endpoint.uri().authority().map(ToString::to_string).unwrap_or_default();
         probes.get_or_init(|| channel.clone());
         let identity = Identity {
             index,
             host,
             config: Arc::clone(config),
-            _probes: probes,
+            probes,
             received_bytes,
             renewal: Once::new(),
             replaced: CancellationToken::new(),
+            crawl_watch: Once::new(),
+            crawling: CancellationToken::new(),
         };
         Ok(Connection { channel, identity: Arc::new(identity) })
-    }
-
-    /// The bytes that its sockets have read. The count wraps.
-    pub(crate) fn received_bytes(&self) -> usize {
-        self.identity.received_bytes.load(Ordering::Relaxed)
     }
 
     /// Assumes the configured role through this connection, if that is due.

@@ -49,12 +49,11 @@ impl Followers {
             pool.push(Arc::clone(&client));
             client
         });
-        let (stream, shard_id) = (self.stream.clone(), shard_id.into());
         let poller = Poller::new(&self.calls);
         Follower {
             client,
-            stream,
-            shard_id,
+            stream: self.stream.clone(),
+            shard_id: shard_id.into(),
             position,
             poller,
             is_estimate: false,
@@ -114,7 +113,8 @@ impl Follower {
                         self.is_estimate = false;
                     } else if matches!(self.position, At::Latest(_)) {
                         // A second call from "latest" would skip the records that arrive between the calls.
-                        (self.position, self.is_estimate) = (At::AtTimestamp(started.into()), true);
+                        self.position = At::AtTimestamp(started.into());
+                        self.is_estimate = true;
                     }
                     if self.track(&message) {
                         return Ok(Some(message));
@@ -126,7 +126,8 @@ impl Follower {
                 }
                 // Our clock is ahead of the server's.
                 Err(error) if self.is_estimate && error.kind() == ErrorKind::InvalidArgument => {
-                    (self.position, self.is_estimate) = (At::Latest(Here {}), false);
+                    self.position = At::Latest(Here {});
+                    self.is_estimate = false;
                 }
                 Err(error) if error.is_retryable() => {
                     tracing::warn!(shard = &*self.shard_id, %error, "reading failed; retrying");
@@ -170,7 +171,8 @@ impl Follower {
     async fn receive_packed(&mut self) -> Result<Option<latest::FollowResponse>, Error> {
         if self.poller.follow.is_none() {
             let position = Some(StartingPosition { start: Some(self.position.clone()) });
-            let (stream, shard_id) = (stream_ref(&self.stream), self.shard_id.to_string());
+            let stream = stream_ref(&self.stream);
+            let shard_id = self.shard_id.to_string();
             return self.poller.receive(&self.client, &GetShardIteratorRequest { stream, shard_id, position }).await;
         }
         loop {
@@ -178,14 +180,16 @@ impl Follower {
                 Some(call) => call,
                 None => {
                     let position = Some(StartingPosition { start: Some(self.position.clone()) });
-                    let (stream, shard_id) = (stream_ref(&self.stream), self.shard_id.to_string());
+                    let stream = stream_ref(&self.stream);
+                    let shard_id = self.shard_id.to_string();
                     let connection = self.client.connect().await?;
                     let request = chunks::request::<latest::FollowRequest>(convert(&FollowRequest {
                         stream,
                         shard_id,
                         position,
                     }));
-                    let opened = connection.latest_records().follow(request).await;
+                    let opened =
+                        self.client.unless_crawling(&connection, connection.latest_records().follow(request)).await;
                     let opened = opened.map_err(|status| self.client.failed(&connection, status))?;
                     let messages = self.client.succeeded(&connection, opened);
                     self.call.insert(Box::new(Call { connection, messages, can_move: false }))
@@ -193,7 +197,7 @@ impl Follower {
             };
             let received = tokio::select! {
                 biased;
-                received = call.messages.message() => received,
+                received = self.client.unless_crawling(&call.connection, call.messages.message()) => received,
                 () = call.connection.identity.replaced.cancelled(), if call.can_move => {
                     self.call = None;
                     self.has_moved = true;

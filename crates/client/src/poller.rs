@@ -72,7 +72,8 @@ impl Poller {
                     packed,
                 }) => {
                     let packed = packed.unwrap_or_default();
-                    (self.has_ended, self.iterator) = (next_shard_iterator.is_none(), next_shard_iterator);
+                    self.has_ended = next_shard_iterator.is_none();
+                    self.iterator = next_shard_iterator;
                     if millis_behind_latest == 0 {
                         let shards = Arc::strong_count(&self.calls) as u32;
                         self.due = Instant::now() + PAUSE_MIN.max(PAUSE_PER_SHARD * shards);
@@ -98,7 +99,8 @@ impl Poller {
 }
 
 async fn in_turn<T>(turns: &Semaphore, work: impl Future<Output = T>) -> T {
-    let (turn, mut work) = (turns.acquire().await, pin!(work));
+    let turn = turns.acquire().await;
+    let mut work = pin!(work);
     if let Ok(result) = timeout(TURN_MAX, &mut work).await {
         return result;
     }
@@ -116,11 +118,15 @@ async fn read(
     let shard_iterator = match iterator {
         Some(iterator) => iterator.clone(),
         None => {
-            let response = connection.records().get_shard_iterator(start.clone()).await.map_err(failed)?;
+            let mut records = connection.records();
+            let call = records.get_shard_iterator(start.clone());
+            let response = client.unless_crawling(&connection, call).await.map_err(failed)?;
             iterator.insert(response.into_inner().shard_iterator).clone()
         }
     };
     let request = GetRecordsRequest { shard_iterator, limit: None, max_bytes: Some(POLL_BYTES_MAX) };
-    let response = connection.latest_records().get_records(chunks::request(request)).await.map_err(failed)?;
+    let mut records = connection.latest_records();
+    let call = records.get_records(chunks::request(request));
+    let response = client.unless_crawling(&connection, call).await.map_err(failed)?;
     Ok(client.succeeded(&connection, response))
 }

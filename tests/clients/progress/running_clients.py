@@ -109,6 +109,8 @@ class RunningClients(ExitStack):
             self._start_worker(kind, route)
         for route in (LISTED, TCP_PROXY):
             self._start_mirror(route)
+        for route in (LISTED, GRPC_PROXY):
+            self._start_tail(route)
         self._start_aws_clients()
 
         self.callback(self.is_over.set)
@@ -198,6 +200,16 @@ class RunningClients(ExitStack):
                 timeline.note(time.time(), number % SHARDS, number)
 
         self._follow(file, note)
+
+    def _start_tail(self, route):
+        name = f"tail {route}"
+        stream = self._route(FEED, route)
+        file = self._folder(name) / "records"
+        operator = self.enter_context(self.site.operator(self.site.numbers))
+        with file.open("wb") as output, file.with_name("log").open("wb") as log:
+            command = self.site.among_clients(binary(), "tail", FEED, "--from=start")
+            operator.started.append(subprocess.Popen(command, env=stream.environment(), stdout=output, stderr=log))
+        self._follow_handler(self._add(name, operator.started[0]), file)
 
     def _start_mirror(self, route):
         name = f"mirror {route}"

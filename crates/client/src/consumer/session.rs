@@ -9,7 +9,7 @@ use crate::client::Pauses;
 use crate::follower::{Followers, KEY_PAUSE};
 use crate::latest::convert;
 use crate::patience::Patience;
-use crate::proto::consume_response::{Event, Granted, Unreadable};
+use crate::proto::consume_response::{Event, Granted, Heartbeat, Unreadable};
 use crate::proto::{self, ConsumeRequest, ConsumeResponse, LeaveRequest, RenewRequest, Worker};
 use crate::streams::hash_key_range;
 use crate::{Client, Connection, Error, ErrorKind, TrimGap, group_ref, stream_ref};
@@ -30,8 +30,8 @@ use tonic::{Status, Streaming};
 
 /// How long a full queue may delay the other shards before its records are dropped and read again later.
 const FULL_QUEUE_WAIT: Duration = Duration::from_millis(250);
-/// The wait is repeated while the application takes other batches, for at most the lease time divided by this. Requests
-/// for handovers wait too.
+/// While the application takes the batches of other shards, a full queue may delay them for longer: up to the lease
+/// time divided by this. It is a small part, because a request for a handover waits as long.
 const BUSY_WAIT_DIVISOR: u32 = 5;
 const BUSY_WAIT_MAX: Duration = Duration::from_secs(2);
 /// The longest wait for the last checkpoints before the worker joins again. All its shards wait meanwhile.
@@ -42,6 +42,8 @@ const LATE_HEARTBEAT: Duration = Duration::from_secs(8);
 const JOIN_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long leaving may take. If it fails, the leases expire.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
+/// A membership that lasted this long has worked, so the pauses before the next joins start short again.
+const STABLE_AFTER: Duration = Duration::from_secs(5);
 /// The listings after which a shard that is missing from them counts as expired.
 const LISTINGS_MAX: usize = 6;
 /// How long the listing of the groups may delay the first join.
@@ -54,9 +56,9 @@ const LAPSED: &str = "the leases could not be renewed in time, so records may re
 #[derive(Debug)]
 pub(super) struct Group {
     pub config: ConsumerConfig,
-    /// Set whenever a lease returns records.
+    /// Set whenever a lease returns records. The session clears it, to see whether the application is busy or stuck.
     pub has_delivered: AtomicBool,
-    /// The records of all leases that wait for a full batch.
+    /// The size of the records that wait for a full batch, in all leases.
     pub waiting_bytes: Arc<AtomicUsize>,
     pub followers: Followers,
     /// Set when a dropped lease could not be handed over.
@@ -76,7 +78,8 @@ impl Group {
 
     /// The hash keys of a shard. Only aggregated records need them.
     pub async fn range(&self, shard_id: &str) -> Result<HashKeyRange, Error> {
-        let (mut listings, mut pauses) = (0, Pauses::default());
+        let mut listings = 0;
+        let mut pauses = Pauses::default();
         loop {
             if let Some(range) = self.ranges.lock().get(shard_id) {
                 return Ok(*range);
@@ -99,53 +102,70 @@ impl Group {
         }
     }
 
+    /// Opens a Consume call, with retries. The server then passes the leases of this worker's name to the new
+    /// membership, under new epochs.
     async fn join(&self) -> Result<Call, Error> {
         let ConsumerConfig { stream, group, worker_name, start, lease_time, .. } = &self.config;
         let request = ConsumeRequest {
             group: group_ref(stream, group),
             worker_name: worker_name.clone(),
             start: Some((*start).into()),
-            // The server rejects this duration, as it would the one that does not fit.
+            // A duration that is too long for the message becomes zero, which the server rejects too.
             lease_time: lease_time.map(|time| time.try_into().unwrap_or_default()),
         };
-        let consume = |connection: Connection, request: ConsumeRequest| async move {
-            // It starts at the endpoint that has just worked. After the join, a slow lookup would use up the lease time.
-            let control = self.followers.client.detached();
-            drop(control.connect().await);
-            *self.control.lock() = control;
-
-            let mut request = chunks::request::<latest::ConsumeRequest>(convert(&request));
-            request.metadata_mut().insert("anabranch-report-start", tonic::metadata::MetadataValue::from_static("1"));
-            let opening = async {
-                let mut events = connection.latest_groups().consume(request).await?.into_inner();
-                events.message().await.map(|first| (events, first))
-            };
-            let opened = timeout(JOIN_TIMEOUT, opening).await;
-            let (events, first) = opened.map_err(|_| Status::unavailable("the join got no response"))??;
-
-            let Some(Event::Heartbeat(first)) = first.and_then(|first| convert::<ConsumeResponse>(&first).event) else {
-                return Err(Status::unavailable("the server sent no heartbeat"));
-            };
-            let membership = watch::Sender::new((first.worker, lease_time_of(first.lease_time)));
-            Ok(tonic::Response::new(Call { connection, events, membership }))
-        };
-        let call = self.followers.client.call(request, consume).await?;
-        *self.tenure.lock() = Tenure::new(call.membership.borrow().1);
+        let call = self.followers.client.call(request, |connection, request| self.consume(connection, request)).await?;
+        *self.tenure.lock() = Tenure::new(call.membership.borrow().lease_time);
         Ok(call)
+    }
+
+    /// One attempt to join. It succeeds with the first heartbeat.
+    async fn consume(&self, connection: Connection, request: ConsumeRequest) -> Result<tonic::Response<Call>, Status> {
+        // Connect for the renewals first, starting at the endpoint that has just worked. After the join, a slow lookup
+        // of its address would use up the lease time.
+        let control = self.followers.client.detached();
+        drop(control.connect().await);
+        *self.control.lock() = control;
+
+        let mut request = chunks::request::<latest::ConsumeRequest>(convert(&request));
+        request.metadata_mut().insert("anabranch-report-start", tonic::metadata::MetadataValue::from_static("1"));
+        let opening = async {
+            let mut events = connection.latest_groups().consume(request).await?.into_inner();
+            events.message().await.map(|first| (events, first))
+        };
+        let opened = timeout(JOIN_TIMEOUT, opening).await;
+        let (events, first) = opened.map_err(|_| Status::unavailable("the join got no response"))??;
+
+        let Some(Event::Heartbeat(first)) = first.and_then(|first| convert::<ConsumeResponse>(&first).event) else {
+            return Err(Status::unavailable("the server sent no heartbeat"));
+        };
+        let membership = watch::Sender::new(Membership::of(first));
+        Ok(tonic::Response::new(Call { connection, events, membership }))
     }
 }
 
-fn lease_time_of(time: Option<prost_types::Duration>) -> Duration {
-    let time = time.and_then(|time| Duration::try_from(time).ok()).unwrap_or_default();
-    time.clamp(Duration::from_secs(1), Duration::from_secs(3600))
+/// The content of a heartbeat.
+#[derive(Clone, PartialEq)]
+struct Membership {
+    /// Identifies this worker in renewals.
+    worker: Option<Worker>,
+    /// The group's lease time. Another worker can change it when it joins.
+    lease_time: Duration,
+}
+
+impl Membership {
+    fn of(heartbeat: Heartbeat) -> Self {
+        let lease_time = heartbeat.lease_time.and_then(|time| Duration::try_from(time).ok()).unwrap_or_default();
+        let lease_time = lease_time.clamp(Duration::from_secs(1), Duration::from_secs(3600));
+        Membership { worker: heartbeat.worker, lease_time }
+    }
 }
 
 /// One Consume call.
 struct Call {
     connection: Connection,
     events: Streaming<latest::ConsumeResponse>,
-    /// The worker and the group's lease time, from the last heartbeat.
-    membership: watch::Sender<(Option<Worker>, Duration)>,
+    /// From the last heartbeat.
+    membership: watch::Sender<Membership>,
 }
 
 struct Session {
@@ -180,6 +200,7 @@ pub(super) fn start(
             ranges: Mutex::default(),
             control: Mutex::new(client.detached()),
         });
+
         let call = group.join().await?;
         let session = Session {
             group,
@@ -193,6 +214,7 @@ pub(super) fn start(
     })
 }
 
+/// Whether the group exists and has no workers. A failure counts as `false`, because this only decides about a warning.
 async fn is_unattended(client: &Client, config: &ConsumerConfig) -> bool {
     // Connecting has its own limits, and the join needs the connection anyway.
     if client.connect().await.is_err() {
@@ -211,6 +233,7 @@ impl Drop for Session {
 }
 
 impl Session {
+    /// Works until the application stops the consumer, or drops it, which counts as a grace period of zero.
     async fn run(mut self, first: Call, stop: oneshot::Receiver<Duration>) -> Result<(), Error> {
         let mut call = Some(first);
         let grace = tokio::select! {
@@ -222,6 +245,11 @@ impl Session {
             }
         };
         let Some(call) = call else { return Ok(()) };
+        self.shut_down(call, grace).await
+    }
+
+    /// Asks the application to release its leases, renews them for up to `grace`, and leaves the group.
+    async fn shut_down(&mut self, call: Call, grace: Duration) -> Result<(), Error> {
         self.leases.values().for_each(|lease| lease.stop(Stop::Shutdown));
         self.tasks.close();
         let client = self.group.control();
@@ -232,28 +260,22 @@ impl Session {
             () = sleep(grace) => Err(Error::new(ErrorKind::TimedOut, "the leases were not released in time")),
         };
         self.leases.values().for_each(|lease| lease.stop(Stop::Lost));
-        let request = LeaveRequest { worker: call.membership.borrow().0.clone() };
+
+        let request = LeaveRequest { worker: call.membership.borrow().worker.clone() };
         let leave = client.call(request, |c, request| async move { c.groups().leave(request).await });
         let timed_out = |_| Err(Error::new(ErrorKind::TimedOut, "leaving the group timed out"));
         released.and(timeout(LEAVE_TIMEOUT, leave).await.unwrap_or_else(timed_out).map(drop))
     }
 
-    /// Returns the error that a retry cannot fix. `call` is `None` while the worker is not a member.
+    /// Serves one membership after another, and returns only an error that a retry cannot fix. `call` is `None` while
+    /// the worker is not a member. It is the caller's, so that a shutdown can still use it.
     async fn stay_joined(&mut self, call: &mut Option<Call>) -> Error {
-        let (group, mut pauses) = (Arc::clone(&self.group), Pauses::default());
+        let group = Arc::clone(&self.group);
+        let mut pauses = Pauses::default();
         loop {
             let started = Instant::now();
             let error = match call {
-                Some(call) => {
-                    group.abandoned.send_replace(None);
-                    let mut abandoned = group.abandoned.subscribe();
-                    let renewing = renew(&group, call.membership.subscribe());
-                    tokio::select! {
-                        error = self.serve(call) => error,
-                        error = renewing => error,
-                        _ = abandoned.changed() => Error::new(ErrorKind::LeaseLost, "a handover failed"),
-                    }
-                }
+                Some(call) => self.serve_and_renew(call).await,
                 None => match group.join().await {
                     Ok(joined) => {
                         *call = Some(joined);
@@ -262,11 +284,13 @@ impl Session {
                     Err(error) => error,
                 },
             };
-            // Renewals have lapsed sooner than the connection would show a frozen node.
+
+            // A lapse suggests a frozen node, which the connection's own checks would take longer to notice.
             if let Some(ended) = call.take().filter(|_| group.tenure.lock().has_lapsed()) {
                 group.followers.client.fail_over(&ended.connection);
             }
             self.leases.drain().for_each(|(_, lease)| lease.lose());
+
             // A node of 0.2.0 ends the call instead of reporting one shard as unreadable.
             if error.is_key_unavailable() {
                 let _waiting = group.followers.client.monitor.wait_for_key("unknown", &error);
@@ -276,11 +300,25 @@ impl Session {
             if !error.is_retryable() && error.kind() != ErrorKind::LeaseLost {
                 return error;
             }
+
             tracing::warn!(group = group.config.group, %error, "the worker is out of its group; joining again");
-            if started.elapsed() > LEAVE_TIMEOUT {
+            if started.elapsed() > STABLE_AFTER {
                 pauses.reset();
             }
             sleep(pauses.next()).await;
+        }
+    }
+
+    /// Returns why the membership has ended.
+    async fn serve_and_renew(&mut self, call: &mut Call) -> Error {
+        let group = Arc::clone(&self.group);
+        group.abandoned.send_replace(None);
+        let mut abandoned = group.abandoned.subscribe();
+        let renewing = renew(&group, call.membership.subscribe());
+        tokio::select! {
+            error = self.serve(call) => error,
+            error = renewing => error,
+            _ = abandoned.changed() => Error::new(ErrorKind::LeaseLost, "a handover failed"),
         }
     }
 
@@ -288,13 +326,14 @@ impl Session {
     async fn serve(&mut self, call: &mut Call) -> Error {
         let error = self.distribute(call).await;
         if error.is_retryable() {
-            let (worker, lease_time) = call.membership.borrow().clone();
+            let Membership { worker, lease_time } = call.membership.borrow().clone();
             let _ = timeout(lease_time.min(WIND_DOWN_MAX), self.wind_down(worker)).await;
         }
         error
     }
 
-    /// Leases outlive their call, for example when its node stops. Joining again would fence their last checkpoints.
+    /// Lets the application release its leases after the call has broken, for example because its node stops. They are
+    /// still valid then, but joining again would give them new epochs, and their last checkpoints would be rejected.
     async fn wind_down(&self, worker: Option<Worker>) {
         if renew_once(&self.group, worker).await.is_err() {
             return;
@@ -305,53 +344,70 @@ impl Session {
         }
     }
 
+    /// Passes the call's events to their leases, until it fails.
     async fn distribute(&mut self, call: &mut Call) -> Error {
         loop {
-            let message = self.next_message(call).await;
-            self.busy_wait_max = call.membership.borrow().1 / BUSY_WAIT_DIVISOR;
-            let event =
-                match message.and_then(|message| message.ok_or(Status::unavailable("the server ended the call"))) {
-                    Ok(message) => match self.queue_records(message).await {
-                        Ok(event) => event,
-                        Err(error) => return error,
-                    },
-                    Err(status) => return self.group.followers.client.failed(&call.connection, status),
-                };
-            match event {
-                Some(Event::Heartbeat(heartbeat)) => {
-                    let next = (heartbeat.worker, lease_time_of(heartbeat.lease_time));
-                    if *call.membership.borrow() != next {
-                        call.membership.send_replace(next);
-                    }
-                }
-                Some(Event::Granted(Granted { lease: Some(id), checkpoint, .. })) => self.grant(id, checkpoint),
-                Some(Event::ShardEnded(id)) => self.push(&id, Item::End).await,
-                Some(Event::Unreadable(Unreadable { lease: Some(id), error: Some(error) })) => match Error::from(error)
-                {
-                    error if error.kind() == ErrorKind::Corrupt => self.push(&id, Item::Corrupt(error)).await,
-                    error if error.is_key_unavailable() => self.wait_for_key(&id, &error),
-                    error => tracing::warn!(shard = id.shard_id, %error, "reading failed; the server retries"),
-                },
-                Some(Event::Revoked(id)) => {
-                    self.leases.get(&id.epoch).iter().for_each(|lease| lease.stop(Stop::Handover))
-                }
-                Some(Event::Released(id)) => self.leases.remove(&id.epoch).iter().for_each(|lease| lease.lose()),
-                _ => {}
+            let received = self.next_message(call).await;
+            self.busy_wait_max = call.membership.borrow().lease_time / BUSY_WAIT_DIVISOR;
+            let received = received.and_then(|message| message.ok_or(Status::unavailable("the server ended the call")));
+            let message = match received {
+                Ok(message) => message,
+                Err(status) => return self.group.followers.client.failed(&call.connection, status),
+            };
+
+            match self.queue_records(message).await {
+                Ok(Some(event)) => self.handle(event, &call.membership).await,
+                Ok(None) => {}
+                Err(error) => return error,
             }
         }
     }
 
+    /// Handles an event other than records.
+    async fn handle(&mut self, event: Event, membership: &watch::Sender<Membership>) {
+        match event {
+            Event::Heartbeat(heartbeat) => {
+                // Only a change may wake the renewals.
+                let next = Membership::of(heartbeat);
+                if *membership.borrow() != next {
+                    membership.send_replace(next);
+                }
+            }
+            Event::Granted(Granted { lease: Some(id), checkpoint, .. }) => self.grant(id, checkpoint),
+            Event::ShardEnded(id) => self.push(&id, Item::End).await,
+            Event::Unreadable(Unreadable { lease: Some(id), error: Some(error) }) => match Error::from(error) {
+                error if error.kind() == ErrorKind::Corrupt => self.push(&id, Item::Corrupt(error)).await,
+                error if error.is_key_unavailable() => self.wait_for_key(&id, &error),
+                error => tracing::warn!(shard = id.shard_id, %error, "reading failed; the server retries"),
+            },
+            // The server asks for the shard. It is ours until we release it, or for a lease time.
+            Event::Revoked(id) => {
+                if let Some(lease) = self.leases.get(&id.epoch) {
+                    lease.stop(Stop::Handover);
+                }
+            }
+            // The shard is no longer ours, whether we have released it or the server has taken it.
+            Event::Released(id) => {
+                if let Some(lease) = self.leases.remove(&id.epoch) {
+                    lease.lose();
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Fails if the node is silent for too long. It owes a heartbeat three times per lease time.
     async fn next_message(&mut self, call: &mut Call) -> Result<Option<latest::ConsumeResponse>, Status> {
         let since = Instant::now();
-        let short_limit = call.membership.borrow().1 / 3 + LATE_HEARTBEAT;
+        let short_limit = call.membership.borrow().lease_time / 3 + LATE_HEARTBEAT;
         let message = loop {
-            let received_before = call.connection.received_bytes();
+            let received_before = call.connection.identity.received_bytes();
             if let Ok(message) = timeout(short_limit, call.events.message()).await {
                 break message;
             }
 
             // A large event on a slow link keeps arriving.
-            let earned = transfer_time(call.connection.received_bytes().wrapping_sub(received_before));
+            let earned = transfer_time(call.connection.identity.received_bytes().wrapping_sub(received_before));
             if earned < short_limit / 2 && !self.patience.covers(since) {
                 break Err(Status::unavailable("the node's heartbeat is late"));
             }
@@ -390,6 +446,7 @@ impl Session {
         if !self.group.tenure.lock().are_events_late() {
             return deliver();
         }
+        // The grant may have waited behind records for so long that the shard has moved on.
         self.tasks.spawn(async move {
             shared.confirm().await;
             deliver();
@@ -402,15 +459,19 @@ impl Session {
         lease.queue.send_modify(|queue| queue.key_wait = Some(wait));
     }
 
+    /// Adds `item` to a lease's queue. If that stays full for too long, the queue notes a gap instead of the records.
     async fn push(&self, id: &proto::Lease, item: Item) {
         let Some(lease) = self.leases.get(&id.epoch) else { return };
-        let (mut queue, bytes_max) = (lease.queue.subscribe(), self.group.config.shard_buffer_bytes);
+        let mut queue = lease.queue.subscribe();
+        let bytes_max = self.group.config.shard_buffer_bytes;
         let until = Instant::now() + self.busy_wait_max.min(BUSY_WAIT_MAX);
         self.group.has_delivered.store(false, Ordering::Relaxed);
         if queue.borrow().is_full(bytes_max) {
             self.group.tenure.lock().hold_up();
         }
-        // In a replay, each shard waits for its turn. Dropping its records would read the whole stream twice.
+
+        // Keep waiting while the application takes other shards' batches. In a replay, all queues are full and each
+        // waits for its turn, so dropping their records would read the whole stream twice.
         while timeout(FULL_QUEUE_WAIT, queue.wait_for(|queue| !queue.is_full(bytes_max))).await.is_err() {
             if !self.group.has_delivered.swap(false, Ordering::Relaxed) || Instant::now() >= until {
                 break;
@@ -426,9 +487,9 @@ async fn renew_once(group: &Group, worker: Option<Worker>) -> Result<(), Error> 
 }
 
 /// Renews at once and then three times per lease time. Returns when the leases may have expired.
-async fn renew(group: &Group, mut membership: watch::Receiver<(Option<Worker>, Duration)>) -> Error {
+async fn renew(group: &Group, mut membership: watch::Receiver<Membership>) -> Error {
     while !group.tenure.lock().has_lapsed() {
-        let (worker, lease_time) = membership.borrow_and_update().clone();
+        let Membership { worker, lease_time } = membership.borrow_and_update().clone();
         let sent_at = Instant::now();
         let ends_at = group.tenure.lock().ends_at();
         match timeout_at(ends_at, renew_once(group, worker)).await {
@@ -436,9 +497,10 @@ async fn renew(group: &Group, mut membership: watch::Receiver<(Option<Worker>, D
             Ok(Err(error)) if !error.is_retryable() => return error,
             _ => continue,
         }
-        // A new lease time applies from now.
+
+        // Wait for the next renewal. If a heartbeat brings a new lease time meanwhile, that applies from now.
         if timeout_at(sent_at + lease_time / 3, membership.changed()).await.is_ok() {
-            group.tenure.lock().renew(Instant::now(), membership.borrow().1);
+            group.tenure.lock().renew(Instant::now(), membership.borrow().lease_time);
         }
     }
     Error::new(ErrorKind::LeaseLost, LAPSED)

@@ -1,4 +1,5 @@
 //! Compiles `src/rocks/ingest.cc` against the headers of the bundled RocksDB, and RocksDB itself if no one else does.
+#![allow(clippy::print_stdout, reason = "Cargo reads a build script's output")]
 
 mod units;
 
