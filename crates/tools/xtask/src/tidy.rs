@@ -10,6 +10,7 @@ mod operations;
 mod production;
 mod readme;
 mod sizes;
+mod tuple_bindings;
 
 use crate::workspace::Workspace;
 use anyhow::bail;
@@ -37,6 +38,7 @@ pub fn check(workspace: &Workspace) -> anyhow::Result<()> {
     findings.extend(readme::findings(&files));
     findings.extend(dependencies::findings(&files));
     findings.extend(feature_level::findings(&files));
+    findings.extend(tuple_bindings::findings(&files));
     if !findings.is_empty() {
         bail!("\n   {}", findings.join("\n   "));
     }
