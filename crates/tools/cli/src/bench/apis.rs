@@ -4,7 +4,7 @@ use super::load::Load;
 use super::records::Stamp;
 use super::{Api, Rate, SILENCE_MAX};
 use anabranch_client::{
-    Client, ClientConfig, ErrorKind, Producer, ProducerConfig, Reader, ReaderConfig, Start, UserRecord,
+    Client, ClientConfig, Error, ErrorKind, Producer, ProducerConfig, Reader, ReaderConfig, Receipt, Start, UserRecord,
 };
 use anabranch_mirror::{Endpoint, EndpointConfig, Stream};
 use anyhow::Context;
@@ -57,18 +57,14 @@ async fn produce(load: Rc<Load>, client: Client, stream: String) {
 
     let put = async |stamp: Stamp| {
         let record = UserRecord::new((stamp.number % keys).to_string(), load.records.data(stamp));
-        let receipt = producer.put(record).await;
-        async move {
-            match async { receipt?.await }.await {
-                Ok(_) => load.acknowledge(stamp),
-                Err(error) => {
-                    load.fail(stamp, matches!(error.kind(), ErrorKind::TimedOut | ErrorKind::UnknownOutcome), &error)
-                }
-            }
-        }
+        (stamp, producer.put(record).await)
     };
-    let receipts = load.batches(PRODUCER_BATCH).flat_map(futures::stream::iter).then(|stamp| put(stamp));
-    receipts.for_each_concurrent(None, |result| result).await;
+    let settle = async |(stamp, receipt): (Stamp, Result<Receipt, Error>)| match async { receipt?.await }.await {
+        Ok(_) => load.acknowledge(stamp),
+        Err(error) => load.fail(stamp, matches!(error.kind(), ErrorKind::TimedOut | ErrorKind::UnknownOutcome), &error),
+    };
+    let receipts = load.batches(PRODUCER_BATCH).flat_map(futures::stream::iter).then(&put);
+    receipts.for_each_concurrent(None, &settle).await;
 }
 
 async fn follow(load: Rc<Load>, client: Client, stream: String) -> anyhow::Result<Infallible> {
@@ -97,7 +93,7 @@ async fn put_records(load: Rc<Load>, stream: Stream) {
     // PutRecords keeps a key's order only if no two of its records are in flight. The calls in flight are consecutive,
     // and have no more records than there are keys.
     let count_max = CALL_RECORDS_MAX.min(keys / CALLS_IN_FLIGHT).min(CALL_BYTES_MAX / load.plan.size as u64);
-    load.batches(count_max).map(|batch| put(batch)).buffered(CALLS_IN_FLIGHT as usize).count().await;
+    load.batches(count_max).map(&put).buffered(CALLS_IN_FLIGHT as usize).count().await;
 }
 
 /// Reads the whole stream once more, over gRPC.
