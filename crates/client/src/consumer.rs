@@ -20,10 +20,11 @@
 //! 3. The application calls [`Lease::release`], or drops the lease. Either sends one Checkpoint call, which stores the
 //!    marked position and gives up the shard in the same step. The lease stops with `Stop::Lost`.
 //! 4. The server sends us `Released`, and the session forgets the lease. The other worker gets a grant with a higher
-//!    epoch, and starts after that position, so no record repeats.
+//!    epoch, and starts after that position. A record repeats only if it was processed but not marked.
 //!
-//! If step 3 takes longer than the lease time, the server takes the shard without it. It rejects later checkpoints
-//! under the old epoch, and the next owner repeats the records since the last stored one.
+//! If step 3 has not happened one lease time after the revocation, the server takes the shard without it, although the
+//! renewals succeed. It rejects later checkpoints under the old epoch, and the next owner repeats the records since the
+//! last stored one.
 
 mod lease;
 mod queue;

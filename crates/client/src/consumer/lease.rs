@@ -31,10 +31,10 @@ pub enum Event {
     Records(Batch),
     /// All records of a closed shard were delivered. Call [`Lease::finish`], so that its children can start.
     ShardEnded,
-    /// Another worker is waiting for the shard, or this one must join again. Checkpoint and call
-    /// [`Lease::release`] within the lease time.
+    /// Another worker is waiting for the shard, or this one must join again. Call [`Lease::release`] within the lease
+    /// time. It stores the position from [`Lease::mark_processed`], so that needs no checkpoint of its own.
     HandoverRequested,
-    /// [`Consumer::shutdown`](super::Consumer::shutdown) was called. Checkpoint and call [`Lease::release`].
+    /// [`Consumer::shutdown`](super::Consumer::shutdown) was called. Call [`Lease::release`], as in a handover.
     ShutdownRequested,
     /// The lease has ended, and checkpoints fail. Drop it.
     LeaseLost,
@@ -379,7 +379,7 @@ impl Drop for Lease {
 
         if let Some((first, last)) = unprocessed.zip(self.delivered.last())
             && queue.stop.is_none()
-            && !queue.is_released
+            && !queue.has_tried_release
         {
             let config = &self.shared.group.config;
             tracing::warn!(
@@ -400,10 +400,10 @@ impl Shared {
         self.queue.send_modify(|queue| queue.stop(reason));
     }
 
-    /// Stops a lease that the server has ended.
+    /// Stops with `Stop::Lost`, and warns if the application was asked for a handover and has not begun it.
     pub fn lose(&self) {
         self.queue.send_modify(|queue| {
-            if queue.stop == Some(Stop::Handover) && !queue.is_released {
+            if queue.stop == Some(Stop::Handover) && !queue.has_tried_release {
                 tracing::warn!(
                     shard = self.id.shard_id,
                     "the handler has outlasted its lease in a handover, so the next owner may process the same records \
@@ -443,8 +443,8 @@ impl Shared {
         self.queue.borrow().processed.clone()
     }
 
-    /// Stores `position` if it is after the stored checkpoint. Unless `release` is `Unspecified`, it also ends the
-    /// lease.
+    /// Stores `position` if it is after the stored checkpoint. `Release::Unspecified` keeps the lease, and the other
+    /// values end it.
     fn store(&self, position: Option<Position>, release: Release) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async move {
             let mut stored = self.stored.lock().await;
@@ -471,7 +471,7 @@ impl Shared {
         let request = CheckpointRequest { lease, position: position.map(encode), release: release.into() };
         if release != Release::Unspecified {
             // The event `Released` can arrive before the response, and must not be logged as a lost lease.
-            self.queue.send_modify(|queue| queue.is_released = true);
+            self.queue.send_modify(|queue| queue.has_tried_release = true);
         }
 
         let client = self.group.control();

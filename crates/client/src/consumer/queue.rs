@@ -58,8 +58,8 @@ pub(super) struct Queue {
     pub stop: Option<Stop>,
     /// The position from `mark_processed`.
     pub processed: Option<Position>,
-    /// Set once the worker has tried to end the lease itself.
-    pub is_released: bool,
+    /// Set before the call that ends the lease, and kept if that fails. It only suppresses warnings.
+    pub has_tried_release: bool,
     /// Counts the shard as waiting for a master key, from that error until the next item.
     pub key_wait: Option<KeyWait>,
 }

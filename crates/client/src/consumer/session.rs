@@ -171,7 +171,7 @@ struct Call {
 struct Session {
     group: Arc<Group>,
     granted: mpsc::Sender<Result<Lease, Error>>,
-    /// By epoch.
+    /// By epoch. No two grants in a cluster have the same one, even for different shards.
     leases: HashMap<u64, Arc<Shared>>,
     /// One task per lease. It ends when the lease does.
     tasks: TaskTracker,
@@ -268,7 +268,7 @@ impl Session {
     }
 
     /// Serves one membership after another, and returns only an error that a retry cannot fix. `call` is `None` while
-    /// the worker is not a member. It is the caller's, so that a shutdown can still use it.
+    /// the worker is not a member. `run` owns it, so that a shutdown can still use it after cancelling this future.
     async fn stay_joined(&mut self, call: &mut Option<Call>) -> Error {
         let group = Arc::clone(&self.group);
         let mut pauses = Pauses::default();
@@ -335,6 +335,8 @@ impl Session {
     /// Lets the application release its leases after the call has broken, for example because its node stops. They are
     /// still valid then, but joining again would give them new epochs, and their last checkpoints would be rejected.
     async fn wind_down(&self, worker: Option<Worker>) {
+        // If no node renews the membership, none would accept the checkpoints either. The periodic renewals continue
+        // in `serve_and_renew` meanwhile.
         if renew_once(&self.group, worker).await.is_err() {
             return;
         }

@@ -44,7 +44,8 @@ pub(crate) enum Call {
     BeginStreamRestore { backup: String, generation: u8, names: BTreeSet<String> },
     /// Serves the call in the payload, unless the restore of this generation has ended.
     During(u8),
-    /// Like `RestoreStream`. The reply is the stream's uid in this cluster.
+    /// Replaces `RestoreStream` from [`anabranch_catalog::STREAM_RESTORE_LEVEL`] on. It may give the stream a new uid,
+    /// and the reply is the uid in this cluster.
     AdoptStream { retention_min: Duration },
     /// Undoes the restore of this generation. The reply is a `u64`: how many of its streams are still being deleted.
     CancelRestore(u8),

@@ -27,7 +27,9 @@ const SENT_BYTES: u64 = 12 << 20;
 
 /// The state that the imports of all streams share.
 pub(crate) struct Imports<'s> {
+    /// For segments that are being downloaded, or are not yet imported.
     held: Budget,
+    /// For calls in flight to the cluster.
     sent: Budget,
     /// `None` unless gaps are allowed.
     skipped: Option<Mutex<&'s mut Skipped>>,
@@ -53,8 +55,8 @@ pub(crate) struct Import<'a, 's> {
     pub shared: &'a Imports<'s>,
 }
 
-/// The segments and the objects of the tier that the runs of one restore have skipped. The cluster accepts none of them
-/// afterwards, so a later run must report them too.
+/// The segments and the objects of the tier that the runs of one restore have skipped. A shard accepts records only in
+/// order, so a later run cannot add them even if they are repaired, and must report them too.
 pub(crate) struct Skipped {
     /// The object that holds `segments`.
     pub name: String,

@@ -5,14 +5,16 @@
 //! their original sequence numbers. This code runs in the command. It reads those parts, and sends them as [`Call`]s to
 //! one node, whose side is in `service/restore.rs`.
 //!
-//! 1. Choose the backup, and *pin* it: an object at the location keeps a prune from deleting it.
+//! 1. Choose the backup, and *pin* it: an object in the repository keeps a prune from deleting it.
 //! 2. Check the backup and the cluster, and choose a recovery generation above all earlier ones. New records carry it,
 //!    so their numbers are above those of every record that was lost.
 //! 3. Record the restore in the catalog. From now on, clients cannot see what it creates.
 //! 4. Create the streams, with all their shards open.
-//! 5. Import the records that only the tier has, and then the tables and consumer groups.
-//! 6. For each stream, import its segments in order, and then its queues. Seal the shards that were closed in the
-//!    backup.
+//! 5. Import the *references*: older records for which the backup only names objects in the tier. The shards *borrow*
+//!    those objects, which means that they read them in place. A stream that is renamed, or chosen from another
+//!    cluster, gets a copy of their records instead. Then import the tables and consumer groups.
+//! 6. For each stream, import its segments in order, and then its queues. *Seal* the shards that were closed in the
+//!    backup, so that they accept no more records.
 //! 7. Finish the restore in the catalog, which shows everything to clients at once.
 //!
 //! Every step is idempotent, and the command keeps no local state. A second run finds the *pending* restore in the
@@ -176,6 +178,7 @@ impl Job<'_> {
 
             let tier = TierReader::through(node);
             let prepared = self.prepare(node, &tier, &target, &id, options).await;
+            // This includes a run whose call to begin has failed, because the catalog may have recorded it anyway.
             let has_begun = target.pending().is_some() || prepared.is_ok();
             let result = match prepared {
                 Ok(prepared) => self.run(node, &target, &tier, prepared, options, &mut skipped).await,
@@ -335,6 +338,7 @@ impl Job<'_> {
             .run(&mut restored, skipped)
             .await?;
 
+        // The rows of consumer groups and channels name their stream by its uid in the backup.
         state.coordination.move_groups(&uids, restored.generation).map_err(unreadable)?;
         restored.backup.consumer_groups = state.coordination.groups;
         self.import_coordination(node, &state.coordination.rows).await?;
@@ -397,9 +401,9 @@ impl Job<'_> {
         state: &State,
         retention_min: Duration,
     ) -> Result<BTreeMap<StreamUid, StreamUid>, BackupError> {
-        // A stream keeps its uid only if the catalog gets the streams in order. So the uids are reserved one by one,
-        // and the slow creation of the shards then runs concurrently. An older node cannot reserve, and gets one stream
-        // at a time.
+        // A stream keeps its uid only if that is above all that the cluster has used: after stream 7, stream 5 would
+        // become 8. So the uids are reserved one by one in ascending order, and the slow creation of the shards then
+        // runs concurrently. An older node cannot reserve, and gets one stream at a time.
         let mut at_once = STREAMS_AT_ONCE;
         for (nth, image) in state.streams.values().enumerate().filter(|_| target.can_restore_streams) {
             self.progress(|| format!("adding stream {} of {}", nth + 1, state.streams.len()));

@@ -256,7 +256,8 @@ impl BackupService {
         }
     }
 
-    /// Does nothing unless the restore of `generation` is of the whole cluster and is cancelled.
+    /// Does nothing unless the restore of `generation` is of the whole cluster and is cancelled. A table counts as
+    /// restored if it was created no later than the time in the backup's id.
     async fn remove_cancelled_tables(&self, map: &ShardMap, generation: u8) -> Result<(), CallFailed> {
         let has_tables = |restore: &&Restore| restore.streams.is_empty() && map.coordination_group().is_some();
         let restore = cancelled(map, generation).filter(has_tables);
@@ -285,7 +286,8 @@ impl BackupService {
         Ok(pack(&(deleting(&map, generation).len() as u64), &[]))
     }
 
-    /// A stream that is being restored, and the restore's generation. No split moves its shards.
+    /// A stream that is being restored, and the restore's generation. The catalog rejects a group split of its shards,
+    /// so they stay in the groups that this map names.
     async fn hidden_stream(&self, uid: StreamUid) -> Result<(Arc<StreamMap>, u8), CallFailed> {
         let look = move |map: &ShardMap| Some((Arc::clone(map.hidden_stream(uid)?), map.restore()?.generation));
         self.find(look).await?.ok_or_else(|| rejected(format!("stream {uid} is not being restored")))
