@@ -127,6 +127,35 @@ def a_planted_violation_is_reported_and_fails_the_run(node, violation):
     assert f"1 {violation}" in errors
 
 
+def records_that_vanish_after_their_delivery_are_lost(node):
+    with Commands(node.api) as commands:
+        bench = commands.start("bench", "--shards=1", "--duration=4s", "--output=json")
+        stream = _wait_for_records(bench)
+        kept = commands.records(stream, 11)[-1]
+        commands.output("stream", "trim", stream, "--before-sequence-number", kept["sequence_number"], "--yes")
+        report = _finish(bench)
+    assert (bench.returncode, _problems(report)) == (1, {"lost": 10})
+
+
+def a_closed_terminal_deletes_the_stream(own_node):
+    with Commands(own_node.api) as commands:
+        bench = commands.start("bench", "--duration=1h", "--output=json")
+        _wait_for_records(bench)
+        bench.send_signal(signal.SIGHUP)
+        assert (bench.wait(SECONDS_MAX), commands.json("stream", "ls")["streams"]) == (130, [])
+
+
+@pytest.mark.slow
+def a_command_that_cannot_be_repeated_skips_a_frozen_first_node(node, own_node, new_name):
+    commands = Commands(f"{own_node.api},{node.api}")
+    own_node.process.send_signal(signal.SIGSTOP)
+    try:
+        commands.output("stream", "create", new_name())
+        assert commands.json("bench", *SHORT)["delivered"]
+    finally:
+        own_node.process.send_signal(signal.SIGCONT)
+
+
 def a_rejected_put_is_counted_but_is_no_violation(node):
     rejection = {"ErrorCode": "ValidationException", "ErrorMessage": "not this one"}
     exit_code, report, _ = _through(node, _replacing(_planted("lost"), rejection))

@@ -9,7 +9,7 @@ const COMMANDS: Headings = &[
     ("Run a node", "dev server config key"),
     ("Use streams", "stream put tail consume consumer queue channel"),
     ("Move and process records", "agent trigger multilang mirror export import"),
-    ("Operate a cluster", "status health node group balance shard tier backup upgrade"),
+    ("Operate a cluster", "status health bench node group balance shard tier backup upgrade"),
     ("Set up a shell", "completions"),
 ];
 
@@ -44,6 +44,7 @@ const EXAMPLES: &[&str] = &[
     "import orders-export --target http://127.0.0.1:4567 --target-stream replay",
     "status --output json",
     "health --wait --timeout 2m",
+    "bench --rate 5000 --shards 8 --duration 10m",
     "node decommission 3 --wait",
     "group move 2 --from 1 --to 4 --wait",
     "tier verify orders",

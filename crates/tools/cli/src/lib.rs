@@ -160,7 +160,10 @@ fn explain(error: &anyhow::Error) -> Failure {
 
 /// Returns a token that SIGINT or SIGTERM cancels. A second signal ends the process at once.
 fn stop_on_signal() -> std::io::Result<CancellationToken> {
-    let mut signals = Signals::install()?;
+    Signals::install().map(stop_on)
+}
+
+fn stop_on(mut signals: Signals) -> CancellationToken {
     let stop = CancellationToken::new();
     let token = stop.clone();
     tokio::spawn(async move {
@@ -170,5 +173,5 @@ fn stop_on_signal() -> std::io::Result<CancellationToken> {
         }
         std::process::exit(INTERRUPTED.into());
     });
-    Ok(stop)
+    stop
 }

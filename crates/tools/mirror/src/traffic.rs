@@ -1,7 +1,7 @@
 //! Plain puts and reads over the AWS API, for `anabranch bench`.
 
 use crate::reader::{Lane, Position, Reader};
-use crate::retry::{CallError, Kind, Retry};
+use crate::retry::{CallError, Kind, Retry, found};
 use crate::source::consumer_arn;
 use crate::stream::Stream;
 use crate::target::PutResponse;
@@ -99,7 +99,11 @@ impl Stream {
     pub async fn read_all(&self, started: impl Fn(), deliver: impl Fn(&str, &[u8])) -> anyhow::Error {
         match self.read_lineage(started, deliver).await {
             Ok(()) => anyhow::anyhow!("{} has no shard left to read", self.name),
-            Err(error) => anyhow::anyhow!("{}", error.root_cause()),
+            // The mirror's own messages advise on a copy.
+            Err(error) => match found(self.call("DescribeStreamSummary", json!({})).await) {
+                Ok(None) => anyhow::anyhow!("{} was deleted", self.name),
+                _ => anyhow::anyhow!("{}", error.root_cause()),
+            },
         }
     }
 

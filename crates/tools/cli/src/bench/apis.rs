@@ -2,19 +2,17 @@
 
 use super::load::Load;
 use super::records::Stamp;
-use super::{Api, Rate, SILENCE_MAX};
+use super::{Api, Rate};
 use anabranch_client::{
-    Client, ClientConfig, Error, ErrorKind, Producer, ProducerConfig, Reader, ReaderConfig, Receipt, Start, UserRecord,
+    Client, ClientConfig, Error, ErrorKind, Producer, ProducerConfig, Reader, Receipt, Start, UserRecord,
 };
 use anabranch_mirror::{Endpoint, EndpointConfig, Stream};
-use anyhow::Context;
 use futures::future::LocalBoxFuture;
 use futures::{FutureExt, StreamExt};
 use std::cell::RefCell;
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::time::timeout;
 
 /// The records that the producer is given at a time.
 const PRODUCER_BATCH: u64 = 100;
@@ -94,15 +92,4 @@ async fn put_records(load: Rc<Load>, stream: Stream) {
     // and have no more records than there are keys.
     let count_max = CALL_RECORDS_MAX.min(keys / CALLS_IN_FLIGHT).min(CALL_BYTES_MAX / load.plan.size as u64);
     load.batches(count_max).map(&put).buffered(CALLS_IN_FLIGHT as usize).count().await;
-}
-
-/// Reads the whole stream once more, over gRPC.
-pub(super) async fn search(client: &Client, stream: &str, mut found: impl FnMut(&[u8])) -> anyhow::Result<()> {
-    let mut config = ReaderConfig::new(stream, Start::Oldest);
-    config.stop_at_newest = true;
-    let mut reader = Reader::with_config(client, config).await?;
-    while let Some(batch) = timeout(SILENCE_MAX, reader.try_next()).await.context("a shard does not respond")?? {
-        batch.records.iter().for_each(|record| found(&record.data));
-    }
-    Ok(())
 }

@@ -1,7 +1,7 @@
 //! Compares what was acknowledged with what was delivered. It forgets a record once both have happened.
 
 use serde::Serialize;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Outcome {
@@ -44,11 +44,14 @@ pub(super) struct Ledger {
     open: HashMap<u64, State>,
     /// For each key, the highest number that was delivered.
     newest: Vec<u64>,
+    /// For each key, how many records were delivered.
+    delivered: Vec<u64>,
 }
 
 impl Ledger {
     pub fn new(keys: u64) -> Self {
-        Ledger { counts: Counts::default(), open: HashMap::new(), newest: vec![0; keys as usize] }
+        let zeros = vec![0; keys as usize];
+        Ledger { counts: Counts::default(), open: HashMap::new(), newest: zeros.clone(), delivered: zeros }
     }
 
     pub fn keys(&self) -> u64 {
@@ -111,20 +114,44 @@ impl Ledger {
             self.counts.reordered += 1;
         }
         self.newest[key] = self.newest[key].max(number);
+        self.delivered[key] += 1;
         true
     }
 
-    pub fn undelivered(&self) -> HashSet<u64> {
-        let awaited = self.open.iter().filter(|(_, state)| **state == State::Settled(Outcome::Acknowledged));
-        awaited.map(|(number, _)| *number).collect()
+    /// What a read of the whole stream must find, if it begins now.
+    pub fn audit(&self) -> Audit {
+        let undelivered = self.open.iter().filter(|(_, state)| **state != State::Delivered);
+        let undelivered = undelivered.map(|(number, state)| (*number, *state == State::Settled(Outcome::Acknowledged)));
+        Audit { undelivered: undelivered.collect(), unseen: self.delivered.clone() }
     }
 
-    /// Counts those of `numbers` as lost that are still undelivered.
-    pub fn note_absent(&mut self, numbers: &HashSet<u64>) {
-        for number in self.undelivered().intersection(numbers) {
-            self.open.insert(*number, State::Lost);
-            self.counts.undelivered -= 1;
-            self.counts.lost += 1;
+    /// Call it once, after the audit has reached the end of every shard.
+    pub fn count_lost(&mut self, audit: &Audit) {
+        self.counts.lost += audit.unseen.iter().sum::<u64>();
+        for (number, _) in audit.undelivered.iter().filter(|(_, is_missing)| **is_missing) {
+            if let Some(state @ State::Settled(_)) = self.open.get_mut(number) {
+                *state = State::Lost;
+                self.counts.undelivered -= 1;
+                self.counts.lost += 1;
+            }
+        }
+    }
+}
+
+pub(super) struct Audit {
+    /// Each record that has not arrived, and whether it is acknowledged but not found yet.
+    undelivered: HashMap<u64, bool>,
+    /// For each key, the delivered records that are not found yet. A list of them would grow with the run.
+    unseen: Vec<u64>,
+}
+
+impl Audit {
+    pub fn find(&mut self, number: u64) {
+        if let Some(is_missing) = self.undelivered.get_mut(&number) {
+            *is_missing = false;
+        } else {
+            let key = (number % self.unseen.len() as u64) as usize;
+            self.unseen[key] = self.unseen[key].saturating_sub(1);
         }
     }
 }
@@ -142,12 +169,21 @@ mod tests {
             let random = SeededRandom::new(seed);
             let mut ledger = Ledger::new(KEYS);
             let mut expected = Counts::default();
+            let mut stored = Vec::new();
+            let mut never_delivered = 0;
             for _ in 0..20 {
                 // The first and the last have the same key.
                 let sent: Vec<u64> = (0..=KEYS).map(|_| ledger.send()).collect();
                 let mut arrivals: Vec<_> = sent.iter().copied().map(Some).collect();
-                match random.u64() % 6 {
-                    0 => expected.lost += u64::from(arrivals.pop().is_some()),
+                stored.extend(&sent);
+                match random.u64() % 7 {
+                    0 => {
+                        arrivals.pop();
+                        stored.pop();
+                        expected.lost += 1;
+                        never_delivered += 1;
+                    }
+                    4 => expected.lost += u64::from(stored.pop().is_some()),
                     1 => {
                         arrivals.push(arrivals[0]);
                         expected.repeated += 1;
@@ -169,10 +205,12 @@ mod tests {
                 expected.delivered += late.iter().filter(|number| ledger.deliver(**number)).count() as u64;
             }
 
-            ledger.note_absent(&ledger.undelivered());
+            let mut audit = ledger.audit();
+            stored.into_iter().for_each(|number| audit.find(number));
+            ledger.count_lost(&audit);
             assert_eq!(ledger.counts, Counts { sent: 80, acknowledged: 80, ..expected }, "seed {seed}");
-            assert_eq!(expected.delivered, 80 - expected.lost);
-            assert_eq!(ledger.open.len() as u64, expected.lost);
+            assert_eq!(expected.delivered, 80 - never_delivered);
+            assert_eq!(ledger.open.len() as u64, never_delivered);
         }
     }
 

@@ -2,7 +2,7 @@
 
 use super::ledger::{Ledger, Outcome};
 use super::records::{Records, Stamp};
-use super::{Plan, Rate};
+use super::{Plan, Rate, SILENCE_MAX};
 use anabranch_client::Client;
 use futures::Stream;
 use hdrhistogram::Histogram;
@@ -11,7 +11,8 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 /// Bounds the records that were sent but have not arrived, and separately those that have failed.
@@ -21,6 +22,9 @@ const BACKLOG_BYTES_MIN: u64 = 2 << 20;
 const BACKLOG_MIN: u64 = 2_000;
 const CHECK_INTERVAL: Duration = Duration::from_millis(2);
 const THROTTLING_INTERVAL: Duration = Duration::from_secs(1);
+const MEASUREMENT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The silence after which the stream is searched for the records that have not arrived.
+const AUDIT_AFTER: Duration = Duration::from_secs(5);
 /// Enough for full calls of PutRecords, in which no key is in flight twice.
 const KEYS_AT_FULL_RATE: u64 = 8_000;
 const KEYS_PER_SHARD_MIN: u64 = 16;
@@ -54,7 +58,7 @@ pub(super) struct Load {
     pub ledger: RefCell<Ledger>,
     pub is_throttled: Cell<bool>,
     pub first_error: OnceCell<String>,
-    stop: CancellationToken,
+    pub stop: CancellationToken,
     /// The time and this thread's CPU time at which the reader was ready.
     start: OnceCell<(Instant, Duration)>,
     started: CancellationToken,
@@ -124,7 +128,6 @@ impl Load {
             let failures = counts.failed + counts.unconfirmed;
             let is_futile = failures >= BACKLOG_MAX || (failures > 0 && counts.acknowledged == 0);
             if now >= self.plan.duration || self.stop.is_cancelled() || is_futile {
-                self.sending();
                 return None;
             }
 
@@ -219,26 +222,44 @@ impl Load {
         self.earlier.borrow().clone()
     }
 
-    /// Returns true once no acknowledged record is awaited, or false after `silence_max` without any delivery.
-    pub async fn drain(&self, silence_max: Duration) -> bool {
+    /// Returns when the load has ended, and its last records have arrived or are overdue.
+    pub async fn finish(&self, mut writing: JoinSet<()>) {
+        // The writer itself can be blocked at the end.
+        let end = self.started().await + self.plan.duration;
+        self.stop.run_until_cancelled(timeout_at(end, writing.join_next())).await;
+        self.sending();
+
+        self.wait_while(SILENCE_MAX, |ledger| ledger.pending() > 0).await;
+        writing.shutdown().await;
+        self.drain(AUDIT_AFTER).await;
+    }
+
+    /// Waits for the acknowledged records, or for `silence_max` without any delivery.
+    pub async fn drain(&self, silence_max: Duration) {
+        self.wait_while(silence_max, |ledger| ledger.counts.undelivered > 0).await;
+    }
+
+    async fn wait_while(&self, silence_max: Duration, is_waiting: fn(&Ledger) -> bool) {
         let began = Instant::now();
-        while self.ledger.borrow().counts.undelivered > 0 {
-            if self.silence().min(began.elapsed()) >= silence_max {
-                return false;
-            }
+        while is_waiting(&self.ledger.borrow()) && self.silence().min(began.elapsed()) < silence_max {
             sleep(10 * CHECK_INTERVAL).await;
         }
-        true
+    }
+
+    pub async fn watch_throttling(&self, client: &Client, stream: &str) -> Infallible {
+        self.started().await;
+        loop {
+            sleep(THROTTLING_INTERVAL).await;
+            self.check_throttling(client, stream).await;
+        }
     }
 
     /// The clients retry throttled records by themselves, so only the shards' load shows throttling.
-    pub async fn watch_throttling(&self, client: &Client, stream: &str) -> Infallible {
-        self.started().await;
-        while !crate::put::is_throttled(client, stream).await {
-            sleep(THROTTLING_INTERVAL).await;
+    pub async fn check_throttling(&self, client: &Client, stream: &str) {
+        if !self.is_throttled.get() {
+            let measured = timeout(MEASUREMENT_TIMEOUT, crate::put::is_throttled(client, stream)).await;
+            self.is_throttled.set(measured.unwrap_or(false));
         }
-        self.is_throttled.set(true);
-        std::future::pending().await
     }
 }
 

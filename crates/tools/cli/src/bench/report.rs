@@ -9,6 +9,7 @@ use anyhow::ensure;
 use hdrhistogram::Histogram;
 use serde::Serialize;
 use std::convert::Infallible;
+use std::io::{self, Write};
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval_at};
 
@@ -19,18 +20,19 @@ const CPU_SHARE_BOUND: f64 = 0.85;
 const BEHIND_MAX: Duration = Duration::from_millis(100);
 
 /// With JSON, these lines go to standard error, so that standard output is one document.
-pub(super) async fn print_each_second(load: &Load, listing: Listing) -> anyhow::Result<Infallible> {
+pub(super) async fn print_each_second(load: &Load, listing: Listing) -> Infallible {
     let print = |[time, put, delivered, put_p50, put_p99, p50, p99]: [String; 7]| {
         let line = format!("{time:>6} {put:>8} {delivered:>8} {put_p50:>10} {put_p99:>10} {p50:>13} {p99:>13}");
-        if listing.output == ListingFormat::Text {
-            return output::print(&line);
+        if listing.output == ListingFormat::Json {
+            note(&line);
+        } else if writeln!(io::stdout(), "{line}").is_err() {
+            // No one sees the result, as behind `head`.
+            load.stop.cancel();
         }
-        note(&line);
-        Ok(())
     };
 
     let mut previous = load.started().await;
-    print(["second", "puts/s", "reads/s", "put p50", "put p99", "delivery p50", "delivery p99"].map(str::to_owned))?;
+    print(["second", "puts/s", "reads/s", "put p50", "put p99", "delivery p50", "delivery p99"].map(str::to_owned));
     let mut seconds = interval_at(previous + SECOND, SECOND);
     seconds.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {
@@ -47,7 +49,7 @@ pub(super) async fn print_each_second(load: &Load, listing: Listing) -> anyhow::
             at(&second.put, 0.99),
             at(&second.delivery, 0.5),
             at(&second.delivery, 0.99),
-        ])?;
+        ]);
     }
 }
 
@@ -94,7 +96,7 @@ impl Bound {
         match self {
             Bound::ShardLimits => "The stream's limits throttled puts. Use more --shards, or --no-limits.",
             Bound::OwnCpu => "This command used all of its one CPU core. Run several at once, and add their rates.",
-            Bound::RateNotReached => "The load fell behind its rate, and ended before it had sent every due record.",
+            Bound::RateNotReached => "The puts were behind their rate when the time ended.",
         }
     }
 }
@@ -124,11 +126,11 @@ impl Report {
         let mut counts = load.ledger.borrow().counts;
         counts.unconfirmed += load.ledger.borrow().pending();
 
-        // At a fixed rate, the records in flight at the end belong to the period. At the highest, they are a backlog.
-        let is_behind = load.due(counts.sent).is_some_and(|due| due + BEHIND_MAX < sending.time);
-        let is_saturated = is_behind || load.plan.rate == Rate::Max;
-        let is_late = latencies.put.value_at_quantile(0.5) > SECOND.as_micros() as u64;
-        let acknowledged = if is_saturated || is_late { sending.acknowledged } else { counts.acknowledged };
+        // The records in flight at the end of a steady load belong to its period. A backlog does not.
+        let lacks = |number, slack| load.due(number).is_some_and(|due| due + slack < sending.time);
+        let is_behind = lacks(counts.sent, BEHIND_MAX) || lacks(sending.acknowledged, SECOND);
+        let acknowledged =
+            if is_behind || load.plan.rate == Rate::Max { sending.acknowledged } else { counts.acknowledged };
         let bounds = [
             load.is_throttled.get().then_some(Bound::ShardLimits),
             (sending.cpu_share >= CPU_SHARE_BOUND).then_some(Bound::OwnCpu),
