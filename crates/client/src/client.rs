@@ -134,13 +134,14 @@ impl Client {
         })
     }
 
-    /// Connects, and skips endpoints that are evidently not nodes. Without this check, a call to such a server is
+    /// Connects, and skips endpoints that are silent or evidently not nodes. Without this check, a call to such a server is
     /// retried like one to a failing node.
     ///
     /// # Errors
     /// As for [`connect`](Self::connect), or [`ErrorKind::Other`] if no reachable endpoint is a node.
     pub async fn verify(&self) -> Result<(), Error> {
         let mut message = String::new();
+        let mut has_silent_endpoint = false;
         for _ in 0..self.endpoints.len() {
             let connection = self.connection().await?;
             let endpoint = connection.endpoint();
@@ -149,7 +150,10 @@ impl Client {
                 Ok(None) => return Ok(()),
                 Err(_) => {
                     tracing::warn!("{endpoint} accepts connections, but does not respond; it may not be a node");
-                    return Ok(());
+                    // It may also be a frozen node, at which a call that cannot be repeated would fail.
+                    has_silent_endpoint = true;
+                    self.fail_over(&connection);
+                    continue;
                 }
             };
             message = format!(
@@ -158,7 +162,7 @@ impl Client {
             );
             self.fail_over(&connection);
         }
-        Err(Error::new(ErrorKind::Other, message))
+        if has_silent_endpoint { Ok(()) } else { Err(Error::new(ErrorKind::Other, message)) }
     }
 
     /// Gives up `connection`, so that the next [`connect`](Self::connect) starts at the next endpoint. It does nothing
