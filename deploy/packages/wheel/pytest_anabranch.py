@@ -42,7 +42,7 @@ def pytest_configure(config: pytest.Config) -> None:
 def anabranch(request: pytest.FixtureRequest) -> Iterator[Node]:
     """A new, empty Anabranch node. Kinesis clients that the test creates use it by default."""
     marker = request.node.get_closest_marker("anabranch")
-    with running_node(*(marker.args if marker else ())) as node, _as_default(node):
+    with running_node(*map(str, marker.args if marker else ())) as node, _as_default(node):
         yield node
 
 

@@ -113,6 +113,9 @@ def each_package_has_the_pages_that_errors_and_alerts_cite(dist, root, tmp_path)
     for folder in (archive, wheel, root / "usr/share/doc/anabranch"):
         for page in [*cited, "CHANGELOG.md", "docs/images/console.png"]:
             assert (folder / page).read_bytes() == (programs.ROOT / page).read_bytes(), folder / page
+    for folder in (archive, root / "usr/share/doc/anabranch"):
+        for file in ["deploy/prometheus/alerts.yaml", "proto/anabranch/v1/streams.proto"]:
+            assert (folder / file).is_file(), folder / file
 
 
 def the_chart_names_the_version_of_the_binary(dist, version):
