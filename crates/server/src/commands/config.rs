@@ -72,13 +72,14 @@ pub fn check(args: ServerArgs) -> Result<String, ConfigError> {
         Access::Anyone => 0,
         Access::Credentials(credentials) => credentials.len(),
     };
+    let users = if config.users_file.is_some() { ", and those of the users file" } else { "" };
     let peer = config.peer_listen.map_or_else(|| "none".to_owned(), |address| config.advertised_peer(address));
     Ok(format!(
         "The configuration is valid.\n\
          data directory  {data_dir}\n\
          listen          {}\n\
          peer address    {peer}\n\
-         credentials     {credentials}\n\
+         credentials     {credentials}{users}\n\
          memory budget   {} MiB\n\n{}",
         config.listen,
         config.memory.budget_bytes >> 20,
