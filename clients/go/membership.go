@@ -29,6 +29,7 @@ type membership struct {
 	batchSize       batchSize
 	expiryCheckedAt time.Time
 	patience        patience
+	crawl           crawlWatch
 }
 
 func (m *membership) stayJoined(ctx context.Context) error {
@@ -87,6 +88,7 @@ func (m *membership) consume(ctx context.Context, conn *grpc.ClientConn) error {
 	events := newInbox()
 	leaseTime := m.leaseTime
 	reading.Go(func() { events.read(ctx, call, leaseTime, &m.patience, abort) })
+	reading.Go(func() { m.crawl.watch(ctx, conn, abort) })
 	return m.serve(ctx, events)
 }
 

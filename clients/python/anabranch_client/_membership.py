@@ -12,6 +12,7 @@ from ._backlog import Backlog, Delivery
 from ._batch_size import BatchSize
 from ._client import Client
 from ._clock import now, pause
+from ._crawl import CrawlWatch
 from ._errors import Error, log
 from ._inbox import CHANNEL_OPTION, Inbox
 from ._keeper import Keeper
@@ -45,6 +46,7 @@ class Membership:
         self._expiry_checked_at = -math.inf
         self._evictions = 0
         self._patient_until = -math.inf
+        self._crawl = CrawlWatch()
 
     def stop(self) -> None:
         self.keeper.is_stopping = True
@@ -86,6 +88,9 @@ class Membership:
     def _end_silent_call(self) -> None:
         if not (inbox := self._inbox):
             return
+        if self._crawl.should_leave():
+            inbox.cancel()
+
         since = inbox.waiting_since
         is_late = now() - since > self.keeper.lease_time / 3 + _LATE_HEARTBEAT_SECONDS
         if (is_late and since >= self._patient_until) or now() - since > self.keeper.lease_time + _SILENCE_SECONDS:
@@ -98,16 +103,20 @@ class Membership:
             with self._link.attempt() as channel, contextlib.closing(Inbox(channel, self._request)) as inbox:
                 self._inbox = inbox
                 try:
-                    yield from self._deliver(inbox, Backlog(self._request.max_records, max_wait), size)
+                    yield from self._deliver(channel, inbox, Backlog(self._request.max_records, max_wait), size)
                 except (grpc.RpcError, Error):
                     if not self.keeper.is_stopping:
                         raise
+                finally:
+                    self._crawl.watch(None)
         finally:
             # Not earlier, because the link moves to the next endpoint only after a failure of its current channel.
             if self._inbox and self._inbox.closes_channel:
                 self._link.close()
 
-    def _deliver(self, inbox: Inbox, backlog: Backlog, size: BatchSize) -> Iterator[Delivery | Gap]:
+    def _deliver(
+        self, channel: grpc.Channel, inbox: Inbox, backlog: Backlog, size: BatchSize
+    ) -> Iterator[Delivery | Gap]:
         """Takes all events that have arrived before each delivery."""
         keeper = self.keeper
         keeper.renewed_at = now()
@@ -116,6 +125,9 @@ class Membership:
             if not backlog.is_full() and (taken := inbox.take(backlog.due_at - now())):
                 event, read_at = taken
                 self._accept(event, read_at, backlog)
+                if is_first:
+                    # Not earlier, because a slow lookup of the host would make the first check late.
+                    self._crawl.watch(channel)
                 if is_first or event.records.millis_behind_latest > _SHORTEST_RETENTION_MS:
                     is_first = False
                     yield from self._expiry_gaps()

@@ -169,7 +169,8 @@ impl Client {
     /// if the client has already moved on. [`call`](Self::call) does this by itself.
     pub fn fail_over(&self, connection: &Connection) {
         let mut current = self.current.lock();
-        if current.connection.take_if(|other| Arc::ptr_eq(&other.identity, &connection.identity)).is_some() {
+        // A long call outlives a renewal, and its failure also tells against the newer connection to the same endpoint.
+        if current.connection.take_if(|other| other.identity.is_related(&connection.identity)).is_some() {
             current.index = (current.index + 1) % self.endpoints.len();
         }
     }

@@ -20,6 +20,7 @@ use crate::{ClientConfig, Credentials, Error, sts};
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
+use parking_lot::Mutex;
 use socket::Connector;
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -56,6 +57,8 @@ pub(crate) struct Identity {
     pub probes: Arc<OnceLock<Channel>>,
     received_bytes: Arc<AtomicUsize>,
     pub renewal: Once,
+    /// A renewal takes over that of the connection that it replaces. Otherwise its address is unique.
+    pub lineage: Mutex<Arc<()>>,
     /// Cancelled once long calls should move to a newer connection, or when this one is dropped.
     pub replaced: CancellationToken,
     pub crawl_watch: Once,
@@ -64,6 +67,12 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
+    /// Whether the two are one connection, or renewals of one.
+    pub fn is_related(&self, other: &Identity) -> bool {
+        let lineage = Arc::clone(&self.lineage.lock());
+        Arc::ptr_eq(&lineage, &other.lineage.lock())
+    }
+
     /// The bytes that its sockets have read. The count wraps.
     pub fn received_bytes(&self) -> usize {
         self.received_bytes.load(Ordering::Relaxed)
@@ -105,6 +114,7 @@ impl Connection {
             probes,
             received_bytes,
             renewal: Once::new(),
+            lineage: Mutex::default(),
             replaced: CancellationToken::new(),
             crawl_watch: Once::new(),
             crawling: CancellationToken::new(),

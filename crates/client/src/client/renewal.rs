@@ -2,13 +2,13 @@
 //!
 //! Calls use the old connection until the new one has reached a node that serves. They never wait or fail for it.
 
-use super::Client;
-use crate::connection::Target;
+use super::{Client, Current};
+use crate::connection::{Identity, Target};
 use crate::{ClientConfig, Connection};
 use anabranch_proto::health::v1::HealthCheckRequest;
 use anabranch_proto::health::v1::health_check_response::ServingStatus;
 use anabranch_proto::health::v1::health_client::HealthClient;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use tonic::Response;
@@ -42,15 +42,21 @@ impl Client {
                     break new;
                 }
             };
-            // A failover may have replaced it already.
-            if let Some(current) = current.upgrade()
-                && let Some(connection) = &mut current.lock().connection
-                && Arc::as_ptr(&connection.identity) == identity.as_ptr()
-            {
-                *connection = new;
+            if let Some(current) = current.upgrade() {
+                current.lock().renew(&identity, new);
             }
             replaced.cancel();
         }));
+    }
+}
+
+impl Current {
+    /// Does nothing if a failover has replaced `old` already.
+    fn renew(&mut self, old: &Weak<Identity>, new: Connection) {
+        if let Some(connection) = self.connection.as_mut().filter(|it| Arc::as_ptr(&it.identity) == old.as_ptr()) {
+            *new.identity.lineage.lock() = Arc::clone(&connection.identity.lineage.lock());
+            *connection = new;
+        }
     }
 }
 
@@ -59,4 +65,25 @@ async fn open_if_serving(endpoint: &Target, index: usize, config: &Arc<ClientCon
     let mut health = HealthClient::new(connection.clone());
     let response = timeout(config.connect_timeout, health.check(HealthCheckRequest::default())).await.ok()?.ok()?;
     (response.get_ref().status() == ServingStatus::Serving).then_some(connection)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::TcpListener;
+
+    #[tokio::test]
+    async fn the_failure_of_a_call_on_a_renewed_connection_leaves_its_endpoint_once() {
+        let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+        let urls = listeners.each_ref().map(|listener| format!("http://{}", listener.local_addr().unwrap()));
+        let client = Client::new(ClientConfig::new(&urls)).unwrap();
+        let old = client.connect().await.unwrap();
+        let new = Connection::open(&client.endpoints[0], 0, &client.config).await.unwrap();
+        client.current.lock().renew(&Arc::downgrade(&old.identity), new);
+
+        for _ in 0..2 {
+            client.fail_over(&old);
+            assert_eq!(client.connect().await.unwrap().endpoint(), urls[1]);
+        }
+    }
 }

@@ -326,6 +326,8 @@ impl Session {
     async fn serve(&mut self, call: &mut Call) -> Error {
         let error = self.distribute(call).await;
         if error.is_retryable() {
+            // The last checkpoints must not wait for the node that has just failed this call.
+            *self.group.control.lock() = self.group.followers.client.detached();
             let Membership { worker, lease_time } = call.membership.borrow().clone();
             let _ = timeout(lease_time.min(WIND_DOWN_MAX), self.wind_down(worker)).await;
         }
@@ -404,7 +406,8 @@ impl Session {
         let short_limit = call.membership.borrow().lease_time / 3 + LATE_HEARTBEAT;
         let message = loop {
             let received_before = call.connection.identity.received_bytes();
-            if let Ok(message) = timeout(short_limit, call.events.message()).await {
+            let next = self.group.followers.client.unless_crawling(&call.connection, call.events.message());
+            if let Ok(message) = timeout(short_limit, next).await {
                 break message;
             }
 
