@@ -7,6 +7,7 @@ mod batches;
 mod credits;
 mod intake;
 mod keys;
+mod outages;
 mod record;
 mod results;
 mod sequencer;

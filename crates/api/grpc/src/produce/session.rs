@@ -3,6 +3,7 @@
 use super::batches::{Batch, Batches};
 use super::credits::Credits;
 use super::intake::{self, SentRecord};
+use super::outages::Outages;
 use super::record::{Outcome, QueuedRecord, RecordResult};
 use super::results::Results;
 use super::sequencer::Sequencer;
@@ -13,7 +14,7 @@ use crate::errors::CallError;
 use crate::streaming::{deadline_reached, draining, expired, while_open};
 use crate::wire;
 use anabranch_api::{ApiError, ErrorCode, Numbering, PutRecords, PutResult, StreamSelector, messages};
-use anabranch_http::{Outage, transfer_grace};
+use anabranch_http::transfer_grace;
 use anabranch_proto::latest::produce_request::Step;
 use anabranch_proto::latest::{ProduceBatch, ProduceOpen, ProduceRequest, ProduceResponse};
 use anabranch_runtime::Charge;
@@ -70,8 +71,7 @@ pub(crate) async fn run(
         traces: WriteTraces::default(),
         is_reading: true,
         revoked,
-        outage: Outage::default(),
-        has_outage_failure: false,
+        outages: Outages::default(),
         failures: call.bytes.open_charge(),
         call,
     };
@@ -169,9 +169,7 @@ struct Session {
     failures: Charge,
     /// Resolves to the final status once the caller may no longer write. Without it, an idle stream would stay open.
     revoked: BoxFuture<'static, Status>,
-    outage: Outage,
-    /// Whether the client has got a failure of the present outage. Until then, its records keep their whole timeout.
-    has_outage_failure: bool,
+    outages: Outages,
 }
 
 impl Session {
@@ -189,8 +187,7 @@ impl Session {
         // Set while results wait for a client that does not read. It makes the request's bytes evictable.
         let mut client_wait = None;
         loop {
-            // A client changes its node only when a whole call fails.
-            if self.has_outage_failure && self.outage.has_lasted() && closing.is_none() {
+            if self.outages.ends_call() && closing.is_none() {
                 self.sequencer.stop_retries();
                 closing = Some(self.close(self.call.request_timeout(), stores_nothing()));
             }
@@ -221,7 +218,7 @@ impl Session {
                 },
                 Some(()) = self.call.body.skip(), if closing.is_some() => {}
                 Some((lane, started, outcome)) = self.in_flight.next(), if !self.in_flight.is_empty() => {
-                    self.follow_outage(started, &outcome);
+                    self.outages.record_put(lane, started, self.call.env.clock.monotonic(), &outcome);
                     self.settle(lane, outcome)?;
                 }
                 permit = responses.reserve(), if has_output => match permit {
@@ -389,18 +386,6 @@ impl Session {
         }
     }
 
-    fn follow_outage(&mut self, started: Monotonic, outcome: &Result<Vec<PutResult>, ApiError>) {
-        let now = self.call.env.clock.monotonic();
-        let results = outcome.as_deref().unwrap_or_default();
-        let mut errors = results.iter().filter_map(|result| result.as_ref().err()).chain(outcome.as_ref().err());
-        if results.iter().any(Result::is_ok) {
-            self.outage.record_success(now);
-            self.has_outage_failure = false;
-        } else if errors.any(is_outage) {
-            self.outage.record_failure(started, now);
-        }
-    }
-
     /// Ends the session if the data stream no longer exists.
     fn settle(&mut self, lane: GroupId, outcome: Result<Vec<PutResult>, ApiError>) -> Result<(), End> {
         let outcome = match outcome {
@@ -442,7 +427,9 @@ impl Session {
             let Some(RecordResult { number, batch, outcome }) = self.sequencer.next_result() else { break };
             // A failed record keeps its credit until it is acknowledged. That bounds the open failures.
             let refunds_record = !matches!(outcome, Outcome::Failed(_));
-            self.has_outage_failure |= matches!(&outcome, Outcome::Failed(failure) if is_outage(&failure.error));
+            if let Outcome::Failed(failure) = &outcome {
+                self.outages.record_report(&failure.error);
+            }
             results.push(number, outcome);
             let finished = self.batches.complete_record(batch);
             self.credits.refund(u64::from(refunds_record), finished.map_or(0, |batch| batch.bytes));
@@ -468,10 +455,6 @@ fn check(entry: &anabranch_api::PutEntry, bytes_max: u64, distribution: RecordDi
         return Err(CallError::about("data", messages::record_too_large("data", bytes_max)));
     }
     Ok(())
-}
-
-fn is_outage(error: &ApiError) -> bool {
-    matches!(error.code, ErrorCode::InternalFailure | ErrorCode::ServiceUnavailable)
 }
 
 fn stores_nothing() -> Status {

@@ -21,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const DEADLINE: Monotonic = START.plus(TIMEOUT);
 const START: Monotonic = Monotonic::ZERO;
 
-fn stored() -> PutRecordOutput {
+pub(super) fn stored() -> PutRecordOutput {
     let epoch = ShardEpoch { created_s: 1, shard: ShardId(0) };
     let sequence_number = SequenceNumber::of_record(epoch, Counter::new(0, 1, 0), Timestamp::EPOCH);
     PutRecordOutput { shard: ShardId(0), sequence_number, is_encrypted: false }
