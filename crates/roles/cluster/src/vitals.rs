@@ -164,7 +164,7 @@ struct Probed {
     round_trips: VecDeque<Duration>,
     /// The shortest round trip since the last failure.
     fastest: Option<Duration>,
-    /// One bit for each recent response, set if it took much longer than the fastest.
+    /// One bit for each recent response, set if it took much longer than the fastest, or followed a failed probe.
     late: u32,
     large_packets: LargePackets,
     /// According to its last response.
@@ -222,6 +222,7 @@ impl Vitals {
         let is_withdrawn = probe.as_ref().map_or(was_withdrawn, |probe| probe.vitals.condition.is_withdrawn);
 
         let mut late = previous.as_ref().map_or(0, |probed| probed.late);
+        let has_failed = previous.as_ref().is_some_and(|probed| probed.last.is_none());
         let continued = previous.filter(|probed| probed.last.is_some() == probe.is_some());
         let since = continued.as_ref().map_or(began, |probed| probed.since);
         let earlier = continued.as_ref().and_then(|probed| probed.fastest);
@@ -231,14 +232,16 @@ impl Vitals {
         if let Some(probe) = &probe {
             round_trips.push_front(probe.round_trip);
             round_trips.truncate(ROUND_TRIPS_KEPT);
-            late = late << 1 | u32::from(earlier.is_some_and(|fastest| probe.round_trip > fastest + LATE_AFTER));
+            let is_late = has_failed || earlier.is_some_and(|fastest| probe.round_trip > fastest + LATE_AFTER);
+            late = late << 1 | u32::from(is_late);
         }
         peers.insert(node, Probed { last: probe, since, round_trips, fastest, late, large_packets, is_withdrawn });
     }
 
-    /// The nodes that respond, but often late. The median round trip hides a loss of packets.
+    /// The nodes whose responses are often late. The median round trip hides a loss of packets. Under a heavy loss the last
+    /// probe has often failed, although the node is not down.
     pub fn unsteady_paths(&self) -> Vec<NodeId> {
-        let is_unsteady = |probed: &Probed| probed.last.is_some() && probed.late.count_ones() >= LATE_PROBES_MAX;
+        let is_unsteady = |probed: &Probed| probed.late.count_ones() >= LATE_PROBES_MAX;
         self.peers.lock().iter().filter(|(_, probed)| is_unsteady(probed)).map(|(node, _)| *node).collect()
     }
 
@@ -323,6 +326,19 @@ mod tests {
         assert!(!is_unsteady(&[1, 1, 205].repeat(5)));
         assert!(!is_unsteady(&[300, 310, 400].repeat(10)));
         assert!(!is_unsteady(&[[1, 205].repeat(16), vec![1; 22]].concat()));
+    }
+
+    #[test]
+    fn a_path_that_keeps_failing_and_returning_is_unsteady_but_one_long_failure_is_not() {
+        let is_unsteady = |responses: &[bool]| {
+            let vitals = Vitals::default();
+            for responds in responses {
+                vitals.record(TARGET, Monotonic::ZERO, responds.then(|| probe(1, None, None)));
+            }
+            vitals.unsteady_paths() == [TARGET]
+        };
+        assert!(is_unsteady(&[true, false].repeat(7)));
+        assert!(!is_unsteady(&[[true; 10], [false; 10], [true; 10]].concat()));
     }
 
     #[test]
