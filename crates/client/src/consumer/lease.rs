@@ -1,6 +1,6 @@
 //! One shard of a worker: its events and its checkpoints.
 //!
-//! A record passes three places on its way to the application: the session's [`Queue`], `received`, where it is
+//! A record passes three places before the application has it: the session's [`Queue`], `received`, where it is
 //! de-aggregated, and [`Ready`], where it waits for its batch. Records that did not fit into the queue come from a
 //! [`Refetch`] instead. Each place is a field of the lease, so a cancelled [`Lease::next`] loses nothing.
 
