@@ -1,7 +1,6 @@
 //! Requests and unpacks the chunks in which the server stores records.
 
-use crate::proto::{self, FollowResponse};
-use crate::{Error, ErrorKind};
+use crate::{Error, ErrorKind, Record};
 use anabranch_proto::latest;
 use anabranch_types::{ChunkList, SequenceNumber};
 use bytes::Bytes;
@@ -18,38 +17,42 @@ pub(crate) fn request<T>(message: T) -> Request<T> {
     request
 }
 
-/// Moves the records of the message's `chunks` to its `records`.
-pub(crate) fn unpack(mut message: FollowResponse) -> Result<FollowResponse, Error> {
-    if !message.chunks.is_empty() {
-        message.records = records_of(std::mem::take(&mut message.chunks), &message.sequence_number_base)?;
-    }
-    Ok(message)
-}
-
 /// The records of a response, from whichever field has them.
-pub(crate) fn records(
-    plain: Vec<latest::Record>,
-    packed: Option<latest::PackedRecords>,
-) -> Result<Vec<proto::Record>, Error> {
+pub(crate) fn records(plain: Vec<latest::Record>, packed: Option<latest::PackedRecords>) -> Result<Vec<Record>, Error> {
     match packed {
         // As one list, so that the limit of its expanded size covers the whole response.
-        Some(packed) => records_of(packed.chunks.concat().into(), &packed.sequence_number_base),
-        None => Ok(crate::latest::records(plain)),
+        Some(packed) => of_list(packed.chunks.concat().into(), &packed.sequence_number_base),
+        None => Ok(of_messages(plain)),
     }
+}
+
+/// Takes the records of a message of Follow, from whichever field has them.
+pub(crate) fn take_records(message: &mut latest::FollowResponse) -> Result<Vec<Record>, Error> {
+    if message.chunks.is_empty() {
+        return Ok(of_messages(std::mem::take(&mut message.records)));
+    }
+    of_list(std::mem::take(&mut message.chunks), &message.sequence_number_base)
+}
+
+fn of_messages(plain: Vec<latest::Record>) -> Vec<Record> {
+    let record = |latest::Record { sequence_number, arrival, partition_key, data }| {
+        let arrival = arrival.and_then(|time| time.try_into().ok()).unwrap_or(UNIX_EPOCH);
+        Record::whole(sequence_number.into(), partition_key.into(), data, arrival)
+    };
+    plain.into_iter().map(record).collect()
 }
 
 /// The records' data are slices of the expanded list.
-fn records_of(list: Bytes, sequence_number_base: &str) -> Result<Vec<proto::Record>, Error> {
+fn of_list(list: Bytes, sequence_number_base: &str) -> Result<Vec<Record>, Error> {
     let epoch = SequenceNumber::parse(sequence_number_base).map_err(invalid)?.epoch;
-    let mut records = Vec::new();
-    for record in ChunkList::parse(list).and_then(ChunkList::into_records).map_err(invalid)? {
+    let stored = ChunkList::parse(list).and_then(ChunkList::into_records).map_err(invalid)?;
+
+    let mut records = Vec::with_capacity(stored.size_hint().0);
+    for record in stored {
+        let number = SequenceNumber::of_record(epoch, record.counter, record.arrival);
         let key = record.partition_key.ok_or_else(|| invalid("a record is encrypted"))?;
-        records.push(proto::Record {
-            sequence_number: SequenceNumber::of_record(epoch, record.counter, record.arrival).to_string(),
-            arrival: UNIX_EPOCH.checked_add(Duration::from_millis(record.arrival.as_millis())).map(Into::into),
-            partition_key: String::from_utf8_lossy(&key).into_owned(),
-            data: record.data,
-        });
+        let arrival = UNIX_EPOCH.checked_add(Duration::from_millis(record.arrival.as_millis())).unwrap_or(UNIX_EPOCH);
+        records.push(Record::whole(number.into(), String::from_utf8_lossy(&key).into(), record.data, arrival));
     }
     Ok(records)
 }
@@ -61,6 +64,7 @@ fn invalid(reason: impl Display) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use anabranch_proto::latest::FollowResponse;
     use anabranch_types::{Chunks, Counter, RecordOut, ShardEpoch, ShardId, Timestamp};
 
     #[test]
@@ -70,15 +74,21 @@ mod tests {
         let record = RecordOut { counter, arrival, partition_key: Some("kä".into()), data: "data".into() };
         let chunks = Chunks::from_iter([record]).into_lists()[0].bytes().clone();
         let sequence_number_base = SequenceNumber::base(epoch).to_string();
-        let message = FollowResponse { chunks: chunks.clone(), sequence_number_base, ..FollowResponse::default() };
-        let expected = proto::Record {
+        let packed = FollowResponse { chunks: chunks.clone(), sequence_number_base, ..FollowResponse::default() };
+        let plain = latest::Record {
             sequence_number: SequenceNumber::of_record(epoch, counter, arrival).to_string(),
             arrival: Some(prost_types::Timestamp { seconds: 1_742_000_009, nanos: 45_000_000 }),
             partition_key: "kä".to_owned(),
             data: "data".into(),
         };
-        assert_eq!(unpack(message.clone()).expect("well formed").records, [expected]);
-        let truncated = unpack(FollowResponse { chunks: chunks.slice(..30), ..message }).expect_err("truncated");
+        let arrival = UNIX_EPOCH + Duration::from_millis(1_742_000_009_045);
+        let expected = [Record::whole(plain.sequence_number.as_str().into(), "kä".into(), "data".into(), arrival)];
+        for mut message in [packed.clone(), FollowResponse { records: vec![plain], ..FollowResponse::default() }] {
+            assert_eq!(take_records(&mut message).expect("well formed"), expected);
+        }
+
+        let mut truncated = FollowResponse { chunks: chunks.slice(..30), ..packed };
+        let truncated = take_records(&mut truncated).expect_err("truncated");
         assert!(!truncated.is_retryable(), "{truncated}");
     }
 }

@@ -4,8 +4,8 @@
 
 use crate::follower::Followers;
 use crate::proto::starting_position::{Here, Start as At};
-use crate::proto::{GetRecordsRequest, GetShardIteratorRequest, Record, StartingPosition};
-use crate::{Client, Error, Position, TrimGap, stream_ref};
+use crate::proto::{GetRecordsRequest, GetShardIteratorRequest, StartingPosition};
+use crate::{Client, Error, Position, Record, TrimGap, stream_ref};
 use anabranch_types::limits::{RETENTION_DEFAULT, RETENTION_MIN};
 use anabranch_types::{Counter, SequenceNumber};
 use std::sync::Arc;

@@ -2,12 +2,12 @@
 
 use crate::client::Pauses;
 use crate::expiry::CachedRetention;
-use crate::latest::{convert, follow_response};
+use crate::latest::convert;
 use crate::poller::{Calls, Poller};
 use crate::proto::starting_position::{Here, Start as At};
-use crate::proto::{FollowRequest, FollowResponse, GetShardIteratorRequest, StartingPosition};
+use crate::proto::{ChildShard, FollowRequest, GetShardIteratorRequest, StartingPosition};
 use crate::read_metrics::KeyWait;
-use crate::{Client, Connection, Error, ErrorKind, TrimGap, chunks, stream_ref};
+use crate::{Client, Connection, Error, ErrorKind, Record, TrimGap, chunks, stream_ref};
 use anabranch_proto::latest;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -67,6 +67,16 @@ impl Followers {
     }
 }
 
+/// A message of Follow, with its chunks expanded.
+#[derive(Debug, Default)]
+pub(crate) struct Message {
+    /// Not de-aggregated.
+    pub records: Vec<Record>,
+    pub millis_behind_latest: u64,
+    /// Set at the end of a closed shard.
+    pub child_shards: Vec<ChildShard>,
+}
+
 #[derive(Debug)]
 struct Call {
     connection: Connection,
@@ -74,6 +84,17 @@ struct Call {
     /// Whether the call may end while it waits for a message. Behind the tip, that would discard a part of one, and a
     /// slow link might never deliver it.
     can_move: bool,
+}
+
+impl Call {
+    async fn open(client: &Client, request: FollowRequest) -> Result<Call, Error> {
+        let connection = client.connect().await?;
+        let request = chunks::request::<latest::FollowRequest>(convert(&request));
+        let opened = client.unless_crawling(&connection, connection.latest_records().follow(request)).await;
+        let opened = opened.map_err(|status| client.failed(&connection, status))?;
+        let messages = client.succeeded(&connection, opened);
+        Ok(Call { connection, messages, can_move: false })
+    }
 }
 
 #[derive(Debug)]
@@ -99,52 +120,65 @@ pub(crate) struct Follower {
 
 impl Follower {
     /// The next message, or `None` at the end of a closed shard. It retries transient errors without limit. Cancel-safe.
-    pub async fn next(&mut self) -> Result<Option<FollowResponse>, Error> {
+    pub async fn next(&mut self) -> Result<Option<Message>, Error> {
         loop {
             let started = SystemTime::now();
-            // Records can expire during a failure, so the message after one is always delivered.
-            match self.receive().await.inspect_err(|_| self.has_moved = false) {
-                Ok(message) => {
-                    self.pauses.reset();
-                    self.key_wait = None;
-                    let Some(message) = message else { return Ok(None) };
-                    if let Some(last) = message.records.last() {
-                        self.position = At::AfterSequenceNumber(last.sequence_number.clone());
-                        self.is_estimate = false;
-                    } else if matches!(self.position, At::Latest(_)) {
-                        // A second call from "latest" would skip the records that arrive between the calls.
-                        self.position = At::AtTimestamp(started.into());
-                        self.is_estimate = true;
-                    }
-                    if self.track(&message) {
-                        return Ok(Some(message));
-                    }
+            let received = match self.receive().await {
+                Ok(received) => received,
+                Err(error) => {
+                    // Records can expire during a failure, so the message after one is always delivered.
+                    self.has_moved = false;
+                    self.prepare_retry(error).await?;
+                    continue;
                 }
-                // The node has reached its limit of streaming calls.
-                Err(error) if error.kind() == ErrorKind::Throttled && error.code().is_none() => {
-                    self.poller.follow = None
-                }
-                // Our clock is ahead of the server's.
-                Err(error) if self.is_estimate && error.kind() == ErrorKind::InvalidArgument => {
-                    self.position = At::Latest(Here {});
-                    self.is_estimate = false;
-                }
-                Err(error) if error.is_retryable() => {
-                    tracing::warn!(shard = &*self.shard_id, %error, "reading failed; retrying");
-                    tokio::time::sleep(self.pauses.next()).await;
-                }
-                Err(error) if self.waits_for_keys && error.is_key_unavailable() => {
-                    self.key_wait.get_or_insert_with(|| self.client.monitor.wait_for_key(&self.shard_id, &error));
-                    tokio::time::sleep(KEY_PAUSE).await;
-                }
-                Err(error) => return Err(error),
+            };
+
+            self.pauses.reset();
+            self.key_wait = None;
+            let Some(message) = received else { return Ok(None) };
+            self.move_past(&message, started);
+            if self.track(&message) {
+                return Ok(Some(message));
             }
+        }
+    }
+
+    /// Returns when the next attempt may start, or with `error` if none can succeed.
+    async fn prepare_retry(&mut self, error: Error) -> Result<(), Error> {
+        if error.kind() == ErrorKind::Throttled && error.code().is_none() {
+            // The node has reached its limit of streaming calls.
+            self.poller.follow = None;
+        } else if self.is_estimate && error.kind() == ErrorKind::InvalidArgument {
+            // Our clock is ahead of the server's.
+            self.position = At::Latest(Here {});
+            self.is_estimate = false;
+        } else if error.is_retryable() {
+            tracing::warn!(shard = &*self.shard_id, %error, "reading failed; retrying");
+            tokio::time::sleep(self.pauses.next()).await;
+        } else if self.waits_for_keys && error.is_key_unavailable() {
+            self.key_wait.get_or_insert_with(|| self.client.monitor.wait_for_key(&self.shard_id, &error));
+            tokio::time::sleep(KEY_PAUSE).await;
+        } else {
+            return Err(error);
+        }
+        Ok(())
+    }
+
+    /// Lets the next call start after `message`, whose read began at `started`.
+    fn move_past(&mut self, message: &Message, started: SystemTime) {
+        if let Some(last) = message.records.last() {
+            self.position = At::AfterSequenceNumber(last.sequence_number.as_ref().to_owned());
+            self.is_estimate = false;
+        } else if matches!(self.position, At::Latest(_)) {
+            // A second call from "latest" would skip the records that arrive between the calls.
+            self.position = At::AtTimestamp(started.into());
+            self.is_estimate = true;
         }
     }
 
     /// Lets the call move if a new one would continue exactly after `message`. Returns false if the message only
     /// confirms a move. A reader would take that for an interruption, and warn that records may have expired.
-    fn track(&mut self, message: &FollowResponse) -> bool {
+    fn track(&mut self, message: &Message) -> bool {
         let has_records = !message.records.is_empty();
         // `position` cannot pass a gap or the end of the shard.
         let would_repeat = !message.child_shards.is_empty() || (self.trimmed.is_some() && !has_records);
@@ -162,37 +196,28 @@ impl Follower {
         self.has_moved = false;
     }
 
-    async fn receive(&mut self) -> Result<Option<FollowResponse>, Error> {
-        let Some(mut message) = self.receive_packed().await? else { return Ok(None) };
-        self.trimmed = message.trimmed.take().and_then(TrimGap::parse);
-        chunks::unpack(follow_response(message)).map(Some).inspect_err(|_| self.call = None)
+    async fn receive(&mut self) -> Result<Option<Message>, Error> {
+        let received = if self.poller.follow.is_some() { self.receive_streamed().await? } else { self.poll().await? };
+        let Some(mut packed) = received else { return Ok(None) };
+
+        self.trimmed = packed.trimmed.take().and_then(TrimGap::parse);
+        let records = chunks::take_records(&mut packed).inspect_err(|_| self.call = None)?;
+        let child_shards = packed.child_shards.iter().map(convert).collect();
+        Ok(Some(Message { records, millis_behind_latest: packed.millis_behind_latest, child_shards }))
     }
 
-    async fn receive_packed(&mut self) -> Result<Option<latest::FollowResponse>, Error> {
-        if self.poller.follow.is_none() {
-            let position = Some(StartingPosition { start: Some(self.position.clone()) });
-            let stream = stream_ref(&self.stream);
-            let shard_id = self.shard_id.to_string();
-            return self.poller.receive(&self.client, &GetShardIteratorRequest { stream, shard_id, position }).await;
-        }
+    async fn poll(&mut self) -> Result<Option<latest::FollowResponse>, Error> {
+        let FollowRequest { stream, shard_id, position } = self.request();
+        self.poller.receive(&self.client, &GetShardIteratorRequest { stream, shard_id, position }).await
+    }
+
+    async fn receive_streamed(&mut self) -> Result<Option<latest::FollowResponse>, Error> {
         loop {
             let call = match &mut self.call {
                 Some(call) => call,
                 None => {
-                    let position = Some(StartingPosition { start: Some(self.position.clone()) });
-                    let stream = stream_ref(&self.stream);
-                    let shard_id = self.shard_id.to_string();
-                    let connection = self.client.connect().await?;
-                    let request = chunks::request::<latest::FollowRequest>(convert(&FollowRequest {
-                        stream,
-                        shard_id,
-                        position,
-                    }));
-                    let opened =
-                        self.client.unless_crawling(&connection, connection.latest_records().follow(request)).await;
-                    let opened = opened.map_err(|status| self.client.failed(&connection, status))?;
-                    let messages = self.client.succeeded(&connection, opened);
-                    self.call.insert(Box::new(Call { connection, messages, can_move: false }))
+                    let call = Call::open(&self.client, self.request()).await?;
+                    self.call.insert(Box::new(call))
                 }
             };
             let received = tokio::select! {
@@ -204,8 +229,17 @@ impl Follower {
                     continue;
                 }
             };
+
             let received = received.map_err(|status| self.client.failed(&call.connection, status));
             return received.inspect_err(|_| self.call = None);
+        }
+    }
+
+    fn request(&self) -> FollowRequest {
+        FollowRequest {
+            stream: stream_ref(&self.stream),
+            shard_id: self.shard_id.to_string(),
+            position: Some(StartingPosition { start: Some(self.position.clone()) }),
         }
     }
 }

@@ -22,28 +22,6 @@ pub(crate) fn error(error: &latest::Error) -> Error {
     convert::<proto::Error>(error).into()
 }
 
-/// Like [`convert`], without copying the data.
-pub(crate) fn records(records: Vec<latest::Record>) -> Vec<proto::Record> {
-    let freeze = |latest::Record { sequence_number, arrival, partition_key, data }| proto::Record {
-        sequence_number,
-        arrival,
-        partition_key,
-        data,
-    };
-    records.into_iter().map(freeze).collect()
-}
-
-/// Like [`convert`], without copying the data.
-pub(crate) fn follow_response(message: latest::FollowResponse) -> proto::FollowResponse {
-    proto::FollowResponse {
-        records: records(message.records),
-        millis_behind_latest: message.millis_behind_latest,
-        child_shards: message.child_shards.iter().map(convert).collect(),
-        chunks: message.chunks,
-        sequence_number_base: message.sequence_number_base,
-    }
-}
-
 impl Connection {
     pub(crate) fn latest_records(&self) -> RecordsClient<Self> {
         RecordsClient::new(self.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX)

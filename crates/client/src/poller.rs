@@ -2,7 +2,7 @@
 
 use crate::proto::GetShardIteratorRequest;
 use crate::{Client, Error, ErrorKind, chunks};
-use anabranch_proto::latest::{FollowResponse, GetRecordsRequest, GetRecordsResponse};
+use anabranch_proto::latest::{FollowResponse, GetRecordsRequest, GetRecordsResponse, PackedRecords};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -63,30 +63,7 @@ impl Poller {
         while !self.has_ended {
             sleep_until(self.due).await;
             match in_turn(&self.calls.polls, read(client, start, &mut self.iterator)).await {
-                Ok(GetRecordsResponse {
-                    records,
-                    next_shard_iterator,
-                    millis_behind_latest,
-                    child_shards,
-                    trimmed,
-                    packed,
-                }) => {
-                    let packed = packed.unwrap_or_default();
-                    self.has_ended = next_shard_iterator.is_none();
-                    self.iterator = next_shard_iterator;
-                    if millis_behind_latest == 0 {
-                        let shards = Arc::strong_count(&self.calls) as u32;
-                        self.due = Instant::now() + PAUSE_MIN.max(PAUSE_PER_SHARD * shards);
-                    }
-                    return Ok(Some(FollowResponse {
-                        records,
-                        millis_behind_latest,
-                        child_shards,
-                        trimmed,
-                        chunks: packed.chunks.concat().into(),
-                        sequence_number_base: packed.sequence_number_base,
-                    }));
-                }
+                Ok(page) => return Ok(Some(self.accept(page))),
                 Err(error) if error.kind() == ErrorKind::Throttled => {
                     self.due = Instant::now() + error.retry_after.unwrap_or(THROTTLE_PAUSE);
                 }
@@ -95,6 +72,22 @@ impl Poller {
             }
         }
         Ok(None)
+    }
+
+    /// Schedules the next poll, and gives `page` the form of a message of Follow.
+    fn accept(&mut self, page: GetRecordsResponse) -> FollowResponse {
+        let GetRecordsResponse { records, next_shard_iterator, millis_behind_latest, child_shards, trimmed, packed } =
+            page;
+        self.has_ended = next_shard_iterator.is_none();
+        self.iterator = next_shard_iterator;
+        if millis_behind_latest == 0 {
+            let shards = Arc::strong_count(&self.calls) as u32;
+            self.due = Instant::now() + PAUSE_MIN.max(PAUSE_PER_SHARD * shards);
+        }
+
+        let PackedRecords { chunks, sequence_number_base } = packed.unwrap_or_default();
+        let chunks = chunks.concat().into();
+        FollowResponse { records, millis_behind_latest, child_shards, trimmed, chunks, sequence_number_base }
     }
 }
 

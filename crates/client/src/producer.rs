@@ -18,11 +18,12 @@ use bytes::Bytes;
 use driver::{Command, Waiter};
 use failures::Flush;
 use std::ops::RangeInclusive;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::task::coop::unconstrained;
 
 /// The memory that a buffered record takes in addition to its data and key.
 const RECORD_OVERHEAD_BYTES: usize = 320;
@@ -168,7 +169,9 @@ impl Future for Receipt {
     type Output = Result<Stored, Error>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        Pin::new(&mut self.0).poll(context).map(|result| result.unwrap_or_else(|_| Err(stopped())))
+        // Once a task has used up its turn, Tokio puts off each ready channel. A `FuturesUnordered` would then poll
+        // thousands of ready receipts again and again. `put` still ends the turn.
+        pin!(unconstrained(&mut self.0)).poll(context).map(|result| result.unwrap_or_else(|_| Err(stopped())))
     }
 }
 

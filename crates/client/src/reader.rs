@@ -2,12 +2,11 @@
 
 use crate::client::Pauses;
 use crate::expiry::{ExpiryWatch, Mark};
-use crate::follower::{Follower, Followers};
+use crate::follower::{Follower, Followers, Message};
 use crate::proto::shard_filter::{Everything, Filter};
 use crate::proto::starting_position::{Here, Start as At};
-use crate::proto::{self, FollowResponse};
 use crate::streams::hash_key_range;
-use crate::{Batch, Client, Error, ErrorKind, Start, record};
+use crate::{Batch, Client, Error, ErrorKind, Start, proto, record};
 use anabranch_types::HashKeyRange;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
@@ -25,7 +24,7 @@ struct ShardRead {
     stops_at_newest: bool,
 }
 
-type Received = (ShardRead, Result<FollowResponse, Error>);
+type Received = (ShardRead, Result<Message, Error>);
 
 /// The settings of a [`Reader`].
 #[derive(Debug, Clone)]
@@ -235,11 +234,7 @@ impl Reader {
 
 impl ShardRead {
     /// Once `until` has passed, the shard is read only up to its newest record.
-    async fn next_message(
-        &mut self,
-        followers: &Followers,
-        until: Option<SystemTime>,
-    ) -> Result<FollowResponse, Error> {
+    async fn next_message(&mut self, followers: &Followers, until: Option<SystemTime>) -> Result<Message, Error> {
         if let Some(until) = until {
             if let Ok(left) = until.duration_since(SystemTime::now())
                 && let Ok(received) = timeout(left, receive(followers, &mut self.follower)).await
@@ -253,7 +248,7 @@ impl ShardRead {
         receive(followers, &mut self.follower).await
     }
 
-    async fn check_expiry(&mut self, followers: &Followers, message: &FollowResponse) {
+    async fn check_expiry(&mut self, followers: &Followers, message: &Message) {
         if let Some(gap) = self.follower.trimmed.take() {
             self.watch.pass_trimmed(followers, &self.follower.shard_id, gap);
         }
@@ -271,7 +266,7 @@ impl Drop for Reader {
 }
 
 /// A shard that has expired or ended without naming children gets all later shards as its children.
-async fn receive(followers: &Followers, follower: &mut Follower) -> Result<FollowResponse, Error> {
+async fn receive(followers: &Followers, follower: &mut Follower) -> Result<Message, Error> {
     match follower.next().await {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
         Ok(Some(message)) => Ok(message),
@@ -279,7 +274,7 @@ async fn receive(followers: &Followers, follower: &mut Follower) -> Result<Follo
     }
 }
 
-async fn later_shards(followers: &Followers, shard_id: &str) -> Result<FollowResponse, Error> {
+async fn later_shards(followers: &Followers, shard_id: &str) -> Result<Message, Error> {
     let mut pauses = Pauses::default();
     let shards = loop {
         match followers.client.detached().list_shards(&followers.stream).await {
@@ -297,7 +292,7 @@ async fn later_shards(followers: &Followers, shard_id: &str) -> Result<FollowRes
     if child_shards.is_empty() {
         return Err(Error::new(ErrorKind::NotFound, format!("{shard_id} no longer exists")));
     }
-    Ok(FollowResponse { child_shards, ..Default::default() })
+    Ok(Message { child_shards, ..Default::default() })
 }
 
 /// Decides when a shard may start: once no unfinished shard with a lower ID shares a hash key with it.

@@ -60,15 +60,9 @@ pub struct Record {
 }
 
 impl Record {
-    pub(crate) fn whole(stored: proto::Record) -> Self {
-        Record {
-            sequence_number: stored.sequence_number.into(),
-            sub_sequence_number: 0,
-            partition_key: stored.partition_key.into(),
-            data: stored.data,
-            arrival: stored.arrival.and_then(|time| time.try_into().ok()).unwrap_or(UNIX_EPOCH),
-            is_last_part: true,
-        }
+    /// A record as the server stores it, which may still be an aggregate.
+    pub(crate) fn whole(sequence_number: Arc<str>, partition_key: Arc<str>, data: Bytes, arrival: SystemTime) -> Self {
+        Record { sequence_number, sub_sequence_number: 0, partition_key, data, arrival, is_last_part: true }
     }
 
     /// The checkpoint after which the next record follows.
@@ -150,11 +144,19 @@ pub(crate) fn numeric(number: &str) -> (usize, &str) {
     (number.len(), number)
 }
 
+pub(crate) fn has_aggregate(stored: &[Record]) -> bool {
+    stored.iter().any(|record| aggregation::has_magic(&record.data))
+}
+
 /// De-aggregates the stored records of a shard with the hash keys `range`. Also returns how many parts may be lost.
-pub(crate) fn unpack(stored: Vec<proto::Record>, range: HashKeyRange) -> (Vec<Record>, u64) {
+pub(crate) fn unpack(stored: Vec<Record>, range: HashKeyRange) -> (Vec<Record>, u64) {
+    if !has_aggregate(&stored) {
+        return (stored, 0);
+    }
+
     let mut dropped = 0;
     let mut records = Vec::with_capacity(stored.len());
-    for whole in stored.into_iter().map(Record::whole) {
+    for whole in stored {
         let record = |sub_sequence_number, partition_key, data, is_last_part| {
             let sequence_number = Arc::clone(&whole.sequence_number);
             let arrival = whole.arrival;
@@ -181,9 +183,8 @@ mod tests {
 
     fn record(index: u64, arrival_s: u64) -> Record {
         let epoch = ShardEpoch { created_s: 1, shard: ShardId(0) };
-        let sequence_number = SequenceNumber { epoch, counter: Counter::new(0, index, 0), arrival_s }.to_string();
-        let arrival = Some((UNIX_EPOCH + Duration::from_secs(arrival_s)).into());
-        Record::whole(proto::Record { sequence_number, arrival, ..Default::default() })
+        let number = SequenceNumber { epoch, counter: Counter::new(0, index, 0), arrival_s };
+        Record::whole(number.into(), "".into(), Bytes::new(), UNIX_EPOCH + Duration::from_secs(arrival_s))
     }
 
     #[test]

@@ -21,6 +21,7 @@ use crate::shard_id::ShardId;
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use std::sync::Arc;
 
 const MASK_36: u64 = (1 << 36) - 1;
 /// Layout 0 numbers have a creation time before this second. Source: recorded behaviour of the service.
@@ -188,6 +189,21 @@ impl SequenceNumber {
             | 2;
         (hi, lo)
     }
+
+    fn with_decimal<T>(&self, read: impl FnOnce(&str) -> T) -> T {
+        let (hi, lo) = self.halves();
+        // Long division in base 10^19. The number is below 3 * 2^184, so each quotient fits a u64.
+        let (upper, rest) = divide(hi, (lo >> 64) as u64);
+        let (lower, last) = divide(rest, lo as u64);
+        let (first, middle) = divide(upper, lower);
+
+        // The top bits are 10, so the number always has 56 digits.
+        let mut digits = [0; 56];
+        write_digits(&mut digits[..18], first);
+        write_digits(&mut digits[18..37], middle);
+        write_digits(&mut digits[37..], last);
+        read(std::str::from_utf8(&digits).expect("digits are ASCII"))
+    }
 }
 
 impl PartialOrd for SequenceNumber {
@@ -204,13 +220,24 @@ impl Ord for SequenceNumber {
 
 impl fmt::Display for SequenceNumber {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (hi, lo) = self.halves();
-        // Long division in base 10^19. The number is below 3 * 2^184, so each quotient fits a u64.
-        let (upper, rest) = divide(hi, (lo >> 64) as u64);
-        let (lower, last) = divide(rest, lo as u64);
-        let (first, middle) = divide(upper, lower);
-        // The top bits are 10, so the number has 56 digits and `first` is never 0.
-        write!(f, "{first}{middle:019}{last:019}")
+        self.with_decimal(|text| f.write_str(text))
+    }
+}
+
+/// The decimal form, in one allocation. Clients need it for every record.
+impl From<SequenceNumber> for Arc<str> {
+    fn from(number: SequenceNumber) -> Self {
+        number.with_decimal(|text| text.into())
+    }
+}
+
+/// Fills `digits` with the decimal form of `value`, after leading zeros.
+fn write_digits(digits: &mut [u8], mut value: u64) {
+    // Each division waits for the previous one, so pairs take half the time of single digits.
+    for place in digits.rchunks_mut(2) {
+        let pair = (value % 100) as u8;
+        place.copy_from_slice(&[b'0' + pair / 10, b'0' + pair % 10][2 - place.len()..]);
+        value /= 100;
     }
 }
 
@@ -337,6 +364,7 @@ mod tests {
                                                 counter in 0u64..1 << 63, arrival in 0u64..1 << 36) {
             let n = number(created, shard, counter, arrival);
             prop_assert_eq!(SequenceNumber::parse(&n.to_string()), Ok(n));
+            prop_assert_eq!(SequenceNumber::parse(&Arc::<str>::from(n)), Ok(n));
         }
 
         #[test]

@@ -11,8 +11,8 @@ use crate::expiry::{ExpiryWatch, Mark};
 use crate::follower::Follower;
 use crate::proto::starting_position::Start as At;
 use crate::proto::{self, CheckpointRequest, RecordPosition, Release};
-use crate::record::{numeric, unpack};
-use crate::{Batch, Error, ErrorKind, Position, Record, Start, TrimGap, aggregation};
+use crate::record::{has_aggregate, numeric, unpack};
+use crate::{Batch, Error, ErrorKind, Position, Record, Start, TrimGap};
 use anabranch_types::HashKeyRange;
 use futures::future::BoxFuture;
 use std::sync::Arc;
@@ -76,7 +76,7 @@ pub struct Lease {
 struct Refetch {
     follower: Follower,
     /// The sequence number of the last dropped record. The queue continues after it.
-    last: String,
+    last: Arc<str>,
 }
 
 /// What one step of reading has found.
@@ -222,15 +222,14 @@ impl Lease {
         let group = &self.shared.group;
         let deaggregate = group.config.deaggregate;
         let stored = self.received.as_ref().map_or(&[][..], |received| &received.records[..]);
-        let has_aggregate = deaggregate && stored.iter().any(|record| aggregation::has_magic(&record.data));
-        let range = if has_aggregate { group.range(&self.shard_id).await? } else { HashKeyRange::FULL };
+        let needs_range = deaggregate && has_aggregate(stored);
+        let range = if needs_range { group.range(&self.shard_id).await? } else { HashKeyRange::FULL };
         if let Some(watch) = &mut self.expiry {
             watch.pass(&group.followers, &self.shard_id, stored).await;
         }
 
         let Some(Received { records: stored, lag_ms, at }) = self.received.take() else { return Ok(Step::Progress) };
-        let (mut records, dropped) =
-            if deaggregate { unpack(stored, range) } else { (stored.into_iter().map(Record::whole).collect(), 0) };
+        let (mut records, dropped) = if deaggregate { unpack(stored, range) } else { (stored, 0) };
         group.followers.client.monitor.dropped(&self.shard_id, dropped);
 
         // A checkpoint inside an aggregate makes the server send all of that aggregate again.
@@ -274,7 +273,8 @@ impl Lease {
         match item {
             Some(Item::Records(received)) => self.received = Some(received),
             Some(Item::Gap(first, last)) => {
-                let follower = self.shared.group.followers.follow(&self.shard_id, At::AtSequenceNumber(first));
+                let start = At::AtSequenceNumber(first.to_string());
+                let follower = self.shared.group.followers.follow(&self.shard_id, start);
                 self.refetch = Some(Refetch { follower, last });
             }
             Some(Item::Trimmed(gap)) => self.pass_trimmed(gap),

@@ -3,10 +3,10 @@
 //! All leases of a worker share one Consume call, so a full queue must not stop the session for long. The session then
 //! drops the shard's records and notes the gap, and the lease reads the gap with a Follow call when it gets there.
 
-use crate::proto::Record;
 use crate::read_metrics::KeyWait;
-use crate::{Error, Position, TrimGap};
+use crate::{Error, Position, Record, TrimGap};
 use std::collections::VecDeque;
+use std::sync::Arc;
 use tokio::time::Instant;
 
 /// The memory that a record takes in addition to its data and key.
@@ -15,6 +15,7 @@ pub(super) const RECORD_OVERHEAD_BYTES: usize = 160;
 /// Consecutive records, from one or several events.
 #[derive(Debug, PartialEq)]
 pub(super) struct Received {
+    /// Not de-aggregated.
     pub records: Vec<Record>,
     /// The lag of the last event.
     pub lag_ms: u64,
@@ -32,7 +33,7 @@ impl Received {
 pub(super) enum Item {
     Records(Received),
     /// The sequence numbers of the first and the last dropped record.
-    Gap(String, String),
+    Gap(Arc<str>, Arc<str>),
     /// The next records are corrupt.
     Corrupt(Error),
     Trimmed(TrimGap),
@@ -88,7 +89,7 @@ impl Queue {
         if let Some(Item::Gap(_, end)) = self.items.back_mut() {
             end.clone_from(&last.sequence_number);
         } else if self.bytes > bytes_max {
-            self.items.push_back(Item::Gap(first.sequence_number.clone(), last.sequence_number.clone()));
+            self.items.push_back(Item::Gap(Arc::clone(&first.sequence_number), Arc::clone(&last.sequence_number)));
         } else {
             self.bytes += bytes(&received.records);
             if let Some(Item::Records(waiting)) = self.items.back_mut() {
@@ -134,7 +135,7 @@ mod tests {
 
     /// Its lag is its number.
     fn event(number: u64) -> Item {
-        let record = Record { sequence_number: number.to_string(), ..Record::default() };
+        let record = Record::whole(number.to_string().into(), "".into(), "".into(), std::time::UNIX_EPOCH);
         Item::Records(Received::new(vec![record], number))
     }
 
@@ -167,12 +168,12 @@ mod tests {
                 }
                 let (first, last) = match queue.pop() {
                     Some(Item::Records(Received { records, .. })) => {
-                        (records[0].sequence_number.clone(), (popped + records.len() as u64 - 1).to_string())
+                        (records[0].sequence_number.clone(), (popped + records.len() as u64 - 1).to_string().into())
                     }
                     Some(Item::Gap(first, last)) => (first, last),
                     _ => continue,
                 };
-                assert_eq!(first, popped.to_string(), "seed {seed}");
+                assert_eq!(*first, popped.to_string(), "seed {seed}");
                 popped = last.parse::<u64>().expect("a number") + 1;
             }
             assert_eq!(popped, 200, "seed {seed}");

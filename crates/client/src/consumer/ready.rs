@@ -104,7 +104,6 @@ impl Drop for Ready {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::proto;
     use anabranch_runtime::{Random, SeededRandom};
     use std::num::NonZeroU32;
     use tokio::time::advance;
@@ -119,7 +118,7 @@ mod tests {
     }
 
     fn add(ready: &mut Ready, count: usize, size: usize) {
-        let record = Record::whole(proto::Record { data: vec![0; size].into(), ..proto::Record::default() });
+        let record = Record::whole("".into(), "".into(), vec![0; size].into(), std::time::UNIX_EPOCH);
         ready.add(vec![record; count], Duration::ZERO, Instant::now());
     }
 

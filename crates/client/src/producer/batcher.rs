@@ -397,7 +397,9 @@ impl<T> Batcher<T> {
             self.lanes[index].numbered_from = first_number;
         }
 
-        let mut records = Vec::new();
+        // A record takes 200 bytes here, so a growing list would copy more than small records' data.
+        let expected = self.lanes[index].waiting.len().min(self.credits.entries as usize).min(BATCH_ENTRIES_MAX);
+        let mut records = Vec::with_capacity(expected);
         let mut entries = Vec::new();
         let mut keys = RoundKeys::new();
         while self.credits.entries > 0 && outgoing.batch.records.len() < BATCH_ENTRIES_MAX {

@@ -3,7 +3,7 @@
 use super::batcher::{Batcher, Identity};
 use super::*;
 use crate::proto::{self, ProduceBatch, PutEntry};
-use crate::{aggregation, record};
+use crate::{Record, aggregation, record};
 use anabranch_proto::latest::{self, ProduceCredits, ProduceFailed, ProduceResponse, ProduceStored};
 use anabranch_runtime::{Random, SeededRandom};
 use anabranch_types::{HashKey, HashKeyRange, Monotonic};
@@ -17,7 +17,7 @@ struct Server {
     /// Each shard's range, and whether it is open.
     shards: Vec<(HashKeyRange, bool)>,
     /// The shard of each written record. The index is its sequence number.
-    log: Vec<(usize, proto::Record)>,
+    log: Vec<(usize, Record)>,
     /// The index in `log` of each entry that was written, by writer and number.
     written: HashMap<(Bytes, u64), usize>,
     /// The settled numbers of each writer.
@@ -117,17 +117,14 @@ impl Server {
         let hash = explicit.unwrap_or_else(|| aggregation::hash_key(&entry.partition_key));
         let shard = self.shards.iter().position(|(range, is_open)| *is_open && range.contains(hash)).expect("a shard");
         let sequence_number = self.log.len().to_string();
-        let (partition_key, data) = (entry.partition_key, entry.data);
-        self.log.push((
-            shard,
-            proto::Record { sequence_number: sequence_number.clone(), arrival: None, partition_key, data },
-        ));
+        let key = entry.partition_key.into();
+        self.log.push((shard, Record::whole(sequence_number.as_str().into(), key, entry.data, std::time::UNIX_EPOCH)));
         ProduceStored { number, shard_id: shard.to_string(), sequence_number }
     }
 
     /// What a consumer sees: each record's key, number and location.
     fn read(&self) -> Vec<(Arc<str>, u32, Stored)> {
-        let unpack = |(shard, stored): &(usize, proto::Record)| {
+        let unpack = |(shard, stored): &(usize, Record)| {
             let shard_id: Arc<str> = shard.to_string().into();
             record::unpack(vec![stored.clone()], self.shards[*shard].0).0.into_iter().map(move |record| {
                 let number = u32::from_be_bytes(*record.data.first_chunk().expect("a number"));
@@ -446,4 +443,13 @@ fn a_record_that_may_be_stored_is_not_resent_after_the_window_despite_progress()
         ([5, 15].contains(&id) && second == 10).then(|| error("InternalFailure"))
     };
     assert_eq!(throttle(&[5; 20], fault), [(15, 150)]);
+}
+
+#[tokio::test]
+async fn ready_receipts_are_not_put_off_by_the_end_of_their_tasks_turn() {
+    for _ in 0..1_000 {
+        let (result, receipt) = oneshot::channel();
+        result.send(Err(stopped())).expect("the receipt exists");
+        assert!(futures::FutureExt::now_or_never(Receipt(receipt)).is_some());
+    }
 }

@@ -63,7 +63,7 @@ impl<T> Batcher<T> {
         let mut next = SequenceNumber::parse(&range.first_sequence_number);
         for number in range.numbers {
             let outcome = match &next {
-                Ok(own) => Outcome::Stored(Arc::clone(&shard_id), own.to_string().into()),
+                Ok(own) => Outcome::Stored(Arc::clone(&shard_id), (*own).into()),
                 Err(_) => {
                     Outcome::Failed(Error::new(ErrorKind::Other, "the server returned an invalid sequence number"))
                 }

@@ -13,7 +13,6 @@ use std::cell::RefCell;
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::task::unconstrained;
 
 /// The records that the producer is given at a time.
 const PRODUCER_BATCH: u64 = 100;
@@ -58,14 +57,9 @@ async fn produce(load: Rc<Load>, client: Client, stream: String) {
         let record = UserRecord::new((stamp.number % keys).to_string(), load.records.data(stamp));
         (stamp, producer.put(record).await)
     };
-    let settle = async |(stamp, receipt): (Stamp, Result<Receipt, Error>)| {
-        // Once a task has used up its turn, Tokio would put off each of thousands of ready receipts, again and again.
-        match async { unconstrained(receipt?).await }.await {
-            Ok(_) => load.acknowledge(stamp),
-            Err(error) => {
-                load.fail(stamp, matches!(error.kind(), ErrorKind::TimedOut | ErrorKind::UnknownOutcome), &error)
-            }
-        }
+    let settle = async |(stamp, receipt): (Stamp, Result<Receipt, Error>)| match async { receipt?.await }.await {
+        Ok(_) => load.acknowledge(stamp),
+        Err(error) => load.fail(stamp, matches!(error.kind(), ErrorKind::TimedOut | ErrorKind::UnknownOutcome), &error),
     };
     let receipts = load.batches(PRODUCER_BATCH).flat_map(futures::stream::iter).then(&put);
     receipts.for_each_concurrent(None, &settle).await;
