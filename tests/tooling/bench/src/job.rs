@@ -31,7 +31,8 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout_at};
 
-/// Writers pause while the slowest application lacks this many records, so no rate counts that readers cannot follow.
+/// The default of `--backlog`. Writers pause while the slowest application lacks that many records, so no rate counts
+/// that readers cannot follow.
 const BACKLOG_RECORDS_MAX: u64 = 100_000;
 const BACKLOG_INTERVAL: Duration = Duration::from_millis(5);
 /// How long the backlog may take to arrive after the end of the run.
@@ -71,6 +72,7 @@ pub async fn run<A: Api>(args: &Args) -> anyhow::Result<()> {
     let pool = events::read(args.text("events")?)?;
     ensure!((1..=pool.len()).contains(&records), "--records must be from 1 to {}", pool.len());
     let callers: usize = args.value_or("callers", 1)?;
+    let backlog_max = args.value_or("backlog", BACKLOG_RECORDS_MAX)?;
     let writers = open_writers::<A>(args).await?;
     let readers = open_readers::<A>(args, applications).await?;
 
@@ -84,7 +86,7 @@ pub async fn run<A: Api>(args: &Args) -> anyhow::Result<()> {
     }
     let writing = async {
         let each = writers.iter().cycle().take(writers.len() * callers);
-        let each = each.map(|writer| write(writer, &pool, records, &pace, &progress));
+        let each = each.map(|writer| write(writer, &pool, records, backlog_max, &pace, &progress));
         let counts = try_join_all(each).await?;
         wait_for_backlog_below(1, &progress).await;
         anyhow::Ok(counts)
@@ -147,12 +149,13 @@ async fn write(
     writer: &impl Writer,
     pool: &[Bytes],
     records: usize,
+    backlog_max: u64,
     pace: &Pace,
     progress: &Progress,
 ) -> anyhow::Result<Counts> {
     let mut counts = Counts::default();
     loop {
-        wait_for_backlog_below(BACKLOG_RECORDS_MAX, progress).await;
+        wait_for_backlog_below(backlog_max, progress).await;
         let Some(due) = pace.next().await else { return Ok(counts) };
         let due_us = progress.micros(due);
         let errors = writer.put(batch(pool, progress.sending(records), records, due_us)).await?;

@@ -18,6 +18,7 @@
 //!                    --applications A --shards S --ca-file FILE
 //!                    [--callers N]                  each connection has N puts of --records in flight
 //!                    [--buffer-bytes B] [--buffer-ms T]    the producer's max_buffer_bytes and max_buffer_time
+//!                    [--backlog N]                  writers pause while an application lacks N records
 //!                    [--aggregate true]             pack the records as KPL does; needs 0 applications
 //! aws-job                                           the same with PutRecords and SubscribeToShard
 //! turns, aws-turns   [--rounds N] [--callers C]     for each line of input, N rounds of C puts of those two jobs
