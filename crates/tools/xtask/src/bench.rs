@@ -32,9 +32,9 @@ mod turns;
 
 use crate::build::{Builder, Profile};
 use crate::prerequisites::{self, Purpose};
-use crate::probe;
 use crate::python::FAULT_PROXY;
 use crate::workspace::{self, Workspace};
+use crate::{guided, probe};
 use anyhow::ensure;
 use journal::Journal;
 use std::fs;
@@ -112,9 +112,9 @@ fn take_samples(workspace: &Workspace, suite: Suite, options: Options) -> anyhow
         Suite::Quick | Suite::Turns => idle_machine::wait_for_cpus()?,
         Suite::Compare => idle_machine::wait_for_cpus_and_load_average()?,
     }
-    let before = probe::text(&harness.folder)?;
+    let sync_ms_before = probe::sync_ms(&harness.folder)?;
     let samples = run::take(&harness, &steps, &mut journal)?;
-    let head = page::head(&harness, &before, &journal)?;
+    let head = page::head(&harness, sync_ms_before, &journal)?;
     let mut text = format!("{head}\n{}\n{}", tables::rows(&rows, &samples), tables::loads(&samples));
     if suite == Suite::Compare {
         text += &format!("\n{}", tables::settings(&loads, &samples));
@@ -135,6 +135,19 @@ fn take_samples(workspace: &Workspace, suite: Suite, options: Options) -> anyhow
     Ok(())
 }
 
+/// Builds the server unless the last build is wanted, and returns its path. A comparison measures what the packages have.
+fn server(workspace: &Workspace, suite: Suite, options: &Options) -> anyhow::Result<PathBuf> {
+    let builder = Builder::new(workspace, if suite == Suite::Turns { Profile::Quick } else { Profile::Release });
+    let is_guided = suite == Suite::Compare && !options.trial;
+    if options.as_built {
+        let guided = Some(guided::program(workspace)).filter(|path| is_guided && path.is_file());
+        return Ok(guided.unwrap_or_else(|| builder.program("anabranch")));
+    }
+
+    prerequisites::ensure(workspace, Purpose::Build)?;
+    if is_guided { guided::server(workspace) } else { builder.server() }
+}
+
 /// Returns the path of the load generator.
 fn build_client(release: &Builder<'_>) -> anyhow::Result<PathBuf> {
     workspace::run(release.tooling_cargo().args(["build", "--release", "--package", "anabranch-bench"]))?;
@@ -145,15 +158,10 @@ impl<'a> Harness<'a> {
     /// Builds the programs that the options do not provide.
     fn prepare(workspace: &'a Workspace, suite: Suite, options: Options) -> anyhow::Result<Harness<'a>> {
         let release = Builder::new(workspace, Profile::Release);
-        let builder = || Builder::new(workspace, if suite == Suite::Turns { Profile::Quick } else { Profile::Release });
-        if !options.as_built && options.server.is_none() {
-            prerequisites::ensure(workspace, Purpose::Build)?;
-            builder().server()?;
-        }
+        let server = options.server.clone().map_or_else(|| server(workspace, suite, &options), Ok)?;
         if !options.as_built && options.client.is_none() {
             build_client(&release)?;
         }
-        let server = options.server.clone().unwrap_or_else(|| builder().program("anabranch"));
         let client = options.client.clone().unwrap_or_else(|| release.tooling_program("anabranch-bench"));
         for program in [&server, &client].into_iter().chain(&options.baseline) {
             ensure!(program.is_file(), "{} does not exist: build it, or correct the path", program.display());

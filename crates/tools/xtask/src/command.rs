@@ -18,7 +18,7 @@ usage: cargo xtask <command>
     --full              give pytest an optimised server
   build [--release]     build the server; its path is the last line of stdout
   build --last-release  the same for the last release, which the upgrade tests start from
-  dist [--server PATH]  package a release build, or that binary, and the chart into target/dist
+  dist [--server PATH]  package a profile-guided build, or that binary, and the chart into target/dist
   release build         build this platform's packages; on Linux with Docker, for glibc 2.28
   release assemble      collect target/platforms into target/dist, and add a two-architecture image
   release draft         attach the assembled files to a draft release on GitHub

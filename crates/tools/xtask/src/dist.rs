@@ -1,9 +1,8 @@
 //! `cargo xtask dist [--server PATH]`: the release archive, the `.deb`, the wheel, the chart package and their checksums.
 
-use crate::build::{Builder, Profile};
-use crate::conda;
 use crate::prerequisites::{self, Purpose};
 use crate::workspace::{self, Workspace};
+use crate::{conda, guided};
 use anyhow::{Context, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use std::io::{BufRead, BufReader};
@@ -13,7 +12,7 @@ use std::process::{Child, Command, Stdio};
 pub const FOLDER: &str = "target/dist";
 const HELM_VERSION: &str = "4.2.0";
 
-/// Packages `server`, or a new release build, into `target/dist`, and prints the paths of the files.
+/// Packages `server`, or a new [`guided`] build, into `target/dist`, and prints the paths of the files.
 ///
 /// # Errors
 /// When a program is missing, the build fails, or the binary does not work or would not run on another machine.
@@ -22,7 +21,7 @@ pub fn dist(workspace: &Workspace, server: Option<&str>) -> anyhow::Result<()> {
         std::fs::canonicalize(path).with_context(|| format!("find the server {path}"))?
     } else {
         prerequisites::ensure(workspace, Purpose::Build)?;
-        Builder::new(workspace, Profile::Release).server()?
+        guided::server(workspace)?
     };
     let [reader, option] = if cfg!(target_os = "macos") { ["otool", "-L"] } else { ["readelf", "--dynamic"] };
     let libraries = workspace::stdout_of(workspace.command(reader).arg(option).arg(&server))?;

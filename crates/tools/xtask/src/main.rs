@@ -13,6 +13,7 @@ mod deny;
 mod dist;
 mod fix;
 mod fuzz;
+mod guided;
 mod javascript;
 mod last_release;
 mod layers;

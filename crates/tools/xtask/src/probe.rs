@@ -15,7 +15,7 @@ pub fn print(folder: &Path) -> anyhow::Result<()> {
 }
 
 /// The core count, the load average and the latency of a synced 4 KiB write in `folder`.
-pub fn text(folder: &Path) -> anyhow::Result<String> {
+fn text(folder: &Path) -> anyhow::Result<String> {
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let load = fs::read_to_string("/proc/loadavg").unwrap_or_else(|_| "unknown".to_owned());
     let load: Vec<&str> = load.split_whitespace().take(3).collect();
@@ -26,6 +26,11 @@ pub fn text(folder: &Path) -> anyhow::Result<String> {
         millis(times[SYNCS / 2]),
         millis(times[SYNCS - 1])
     ))
+}
+
+/// The median latency of a synced 4 KiB write in `folder`.
+pub fn sync_ms(folder: &Path) -> anyhow::Result<f64> {
+    Ok(millis(syncs(folder).context("fsync probe")?[SYNCS / 2]))
 }
 
 /// The sorted latencies of synced writes.

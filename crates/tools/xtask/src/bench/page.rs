@@ -5,8 +5,7 @@ use super::loads::SUSTAINED_SECONDS;
 use super::rows::Part;
 use super::samples::{Samples, Step};
 use super::{Harness, Options, Suite, chart, plan, rows, tables};
-use crate::probe;
-use crate::workspace;
+use crate::{guided, probe, workspace};
 use anyhow::{Context, ensure};
 use std::fs;
 use std::path::Path;
@@ -16,26 +15,34 @@ const SETTINGS: &str = "settings.md";
 const REPEATS_MIN: usize = 3;
 
 /// The commit, the machine and the failed attempts of a run. It contains no local paths.
-pub fn head(harness: &Harness, before: &str, journal: &Journal) -> anyhow::Result<String> {
+pub fn head(harness: &Harness, sync_ms_before: f64, journal: &Journal) -> anyhow::Result<String> {
     let git = |args: &[&str]| workspace::stdout_of(harness.workspace.command("git").args(args));
     let commit = git(&["rev-parse", "--short=12", "HEAD"])?;
     let changes =
         if git(&["status", "--porcelain", "--untracked-files=no"])?.is_empty() { "" } else { " with changes" };
     let is_prebuilt = harness.options.as_built || harness.options.server.is_some();
-    let build = if is_prebuilt { "server from an earlier build" } else { "release profile" };
+    let build = if harness.server == guided::program(harness.workspace) {
+        "built as for the packages"
+    } else if is_prebuilt {
+        "server from an earlier build"
+    } else {
+        "release profile"
+    };
     let cpus = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     let model = cpus.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
+
     let mut head = format!(
-        "- Commit {}{changes}, {build}; {} repeats on {}\n- Before: {before}\n- After: {}\n{}",
+        "- Commit {}{changes}, {build}; {} repeats on {} cores of {}\n",
         commit.trim(),
         harness.options.repeats(),
+        std::thread::available_parallelism()?,
         model.map_or(std::env::consts::ARCH, |(_, model)| model),
-        probe::text(&harness.folder)?,
-        harness.options.links.describe()
     );
-    for line in journal.with("warm_up_seconds") {
-        head += &format!("- Kafka warmed up for {} s\n", line["warm_up_seconds"]);
-    }
+    head += &format!(
+        "- A synced write of 4 KiB took a median of {sync_ms_before:.2} ms before the run, and {:.2} ms after it\n",
+        probe::sync_ms(&harness.folder)?
+    );
+    head += &harness.options.links.describe();
     for line in journal.with("error") {
         head += &format!("- An attempt failed: {} on {}\n", line["load"], line["system"]);
     }
