@@ -12,6 +12,9 @@ const LARGE_FETCHES: &str = "--max.poll.records 10000 --fetch.max.wait.ms 10 --r
 /// checksum either.
 const MANY_PARTITIONS: &str = "--buffer.memory 536870912 --max.request.size 33554432 --send.buffer.bytes -1 \
     --receive.buffer.bytes -1 --max.poll.records 10000 --check.crcs false";
+/// The largest that any system gets. The backlog includes the records in flight, so the usual one limits the records of
+/// a batch and of a sync.
+const DEEP_BACKLOG: &str = "--backlog 400000";
 const LZ4: &str = "--compression.type lz4";
 const ZSTD: &str = "--compression.type zstd --compression.zstd.level 1";
 /// The page of settings lists these flags once, and then uses their names.
@@ -34,14 +37,23 @@ pub fn of(Load(system, work): Load) -> Vec<String> {
             // A full buffer gives a batch more records for each of its shards.
             return vec![
                 setting(2, &["--callers 20 --records 2000 --buffer-bytes 50000000"]),
-                setting(1, &["--callers 40 --records 2000 --buffer-bytes 100000000"]),
+                setting(1, &["--callers 100 --records 2000 --buffer-bytes 300000000", DEEP_BACKLOG]),
+                setting(1, &["--callers 200 --records 2000 --buffer-bytes 600000000", DEEP_BACKLOG]),
+                setting(2, &["--callers 50 --records 2000 --buffer-bytes 150000000", DEEP_BACKLOG]),
+                setting(2, &["--callers 100 --records 2000 --buffer-bytes 300000000", DEEP_BACKLOG]),
                 setting(3, &["--callers 32"]),
             ];
         }
         (_, Work::Job(Job::EncryptedNative)) => return vec![setting(3, &["--callers 32"])],
         (_, Work::Job(Job::SteadyNative)) => return vec![setting(1, &["--records 1 --callers 1000"])],
         (_, Work::Job(Job::PacedNative)) => return vec![setting(3, &["--callers 16 --buffer-ms 0"])],
-        (_, Work::Job(Job::Aws)) => &[24, 6, 72],
+        (_, Work::Job(Job::Aws)) => {
+            // A gateway merges only its own calls, so one connection gives the largest chunks.
+            let shared = [(1, 24), (1, 48), (1, 96), (3, 32), (3, 64)];
+            let shared =
+                shared.map(|(count, callers)| setting(count, &[&format!("--callers {callers}"), DEEP_BACKLOG]));
+            return [&[setting(24, &[])], &shared[..]].concat();
+        }
         (_, Work::Job(Job::PacedAws)) => &[48],
         (_, Work::Job(Job::LightNative)) => return vec![setting(3, &["--records 1 --callers 4 --buffer-ms 0"])],
         (_, Work::Job(Job::LightAws)) => return vec![setting(3, &["--records 1 --callers 4"])],
@@ -135,8 +147,7 @@ fn kafka_job(work: Work) -> Vec<String> {
     if work == Work::Job(Job::StoredNative) {
         return vec![tuned(1, &[batches, one_request, ZSTD])];
     }
-    // The backlog includes the records in flight, so the usual one limits the records of a sync.
-    let deep = "--batch.size 524288 --linger.ms 500 --fetch.min.bytes 1048576 --backlog 400000";
+    let deep = "--batch.size 524288 --linger.ms 500 --fetch.min.bytes 1048576";
     vec![
         setting(1, &[]),
         tuned(1, &[batches, "--fetchers 4", LZ4]),
@@ -144,8 +155,8 @@ fn kafka_job(work: Work) -> Vec<String> {
         tuned(2, &[batches, one_request, "--fetchers 8", LZ4]),
         tuned(1, &[batches, one_request, "--fetchers 4", ZSTD]),
         tuned(1, &[batches, one_request, "--fetchers 4"]),
-        tuned(1, &[deep, one_request, "--fetchers 4", LZ4]),
-        tuned(1, &[deep, "--fetchers 4", ZSTD]),
+        tuned(1, &[deep, DEEP_BACKLOG, one_request, "--fetchers 4", LZ4]),
+        tuned(1, &[deep, DEEP_BACKLOG, "--fetchers 4", ZSTD]),
     ]
 }
 
