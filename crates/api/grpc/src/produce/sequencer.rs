@@ -26,7 +26,7 @@ use std::time::Duration;
 const CALL_BYTES_MAX: u64 = 4 << 20;
 /// The records of one call. At a typical 1 KiB each, this matches the byte limit.
 const CALL_RECORDS_MAX: usize = 4_000;
-/// The records that a queue sends after a rejection. The number doubles with each call. Otherwise a throttled shard
+/// The most records that a queue sends after a rejection. The number doubles with each call. Otherwise a throttled shard
 /// would fill its lane's calls with records that are rejected again.
 const RETRY_RECORDS_MAX: usize = 64;
 /// The pause before a retry, if the error has no hint.
@@ -64,6 +64,24 @@ struct Queue {
     /// No call before this time.
     paused_until: Monotonic,
     last_error: Option<ApiError>,
+}
+
+/// A queue's records in one call.
+#[derive(Default)]
+struct Tally {
+    sent: usize,
+    stored: usize,
+}
+
+impl Tally {
+    /// The size of the queue's next call, after a rejection in this one.
+    ///
+    /// A shard at its limit accepts about as much again. More would be rejected many times, and each time counts as
+    /// demand, so ordinary keys would pass for hot ones.
+    fn retry_records(&self) -> usize {
+        let expected = if self.stored == 0 { self.sent } else { self.stored + 1 };
+        expected.min(RETRY_RECORDS_MAX)
+    }
 }
 
 impl Sequencer {
@@ -118,8 +136,12 @@ impl Sequencer {
         }
     }
 
+    fn route(&self, key: HashKey) -> Route {
+        self.routes.as_ref().map_or(ONLY_ROUTE, |routes| routes.route(key))
+    }
+
     fn queue(&mut self, key: HashKey) -> &mut Queue {
-        let Route { group, range } = self.routes.as_ref().map_or(ONLY_ROUTE, |routes| routes.route(key));
+        let Route { group, range } = self.route(key);
         self.lanes.entry(group).or_default().queues.entry(range.start()).or_insert_with(|| Queue {
             range,
             records: VecDeque::new(),
@@ -149,8 +171,12 @@ impl Sequencer {
         let records = std::mem::take(&mut lane.call);
         lane.ranges.clear();
         self.outdated.retain(|(other, _)| *other != group);
+
+        // The failure of a whole call says nothing about the limits of its shards.
+        let tallies = outcome.as_ref().map(|results| self.tallies(&records, results)).unwrap_or_default();
         let results = outcome.unwrap_or_else(|error| vec![Err(error); records.len()]);
         assert_eq!(results.len(), records.len(), "the backend returns one result per record");
+
         let failures = self.keys.failures();
         let mut again = Vec::new();
         let mut retried_keys = HashSet::new();
@@ -174,14 +200,30 @@ impl Sequencer {
                 },
             }
         }
+
         for (record, error, pause) in again.into_iter().rev() {
             let queue = self.queue(record.route);
             queue.paused_until = queue.paused_until.max(now + pause);
-            queue.records_max = RETRY_RECORDS_MAX;
+            queue.records_max = tallies.get(&queue.range.start()).map_or(RETRY_RECORDS_MAX, Tally::retry_records);
             queue.last_error = Some(error);
             queue.records.push_front(record);
         }
         self.follow_results(failures);
+    }
+
+    /// Counts a call's records by the first hash key of their queue. Empty if all were stored.
+    fn tallies(&self, records: &[QueuedRecord], results: &[PutResult]) -> BTreeMap<HashKey, Tally> {
+        let mut tallies = BTreeMap::<HashKey, Tally>::new();
+        if results.iter().all(Result::is_ok) {
+            return tallies;
+        }
+
+        for (record, result) in records.iter().zip(results) {
+            let tally = tallies.entry(self.route(record.route).range.start()).or_default();
+            tally.sent += 1;
+            tally.stored += usize::from(result.is_ok());
+        }
+        tallies
     }
 
     /// Blocks the queued records behind new failures, and starts the held records whose turn has come.

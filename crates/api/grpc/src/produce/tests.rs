@@ -119,15 +119,34 @@ fn a_throttled_shard_pauses_without_its_lane_and_resumes_with_few_records() {
     (1..=300).for_each(|number| sequencer.push(record(number, 0)));
     take(&mut sequencer, START).expect("a call");
     push_all(&mut sequencer, &[(301, 0), (302, 7)]);
-    let results = (1..=300).map(|number| if number == 1 { Ok(stored()) } else { Err(throttled(250)) });
-    sequencer.settle(GroupId(1), Ok(results.collect()), START);
+    sequencer.settle(GroupId(1), Ok(vec![Err(throttled(250)); 300]), START);
     assert_eq!(take(&mut sequencer, START), Some((1, vec![302])));
     all_stored(&mut sequencer, 1);
     let resumed = Monotonic::from_millis(250);
     assert_eq!((take(&mut sequencer, Monotonic::from_millis(125)), sequencer.wakes_at()), (None, Some(resumed)));
-    for numbers in [2..=65, 66..=193, 194..=301] {
+    for numbers in [1..=64, 65..=192, 193..=301] {
         assert_eq!(take(&mut sequencer, resumed), Some((1, numbers.collect())));
         all_stored(&mut sequencer, 1);
+    }
+}
+
+#[test]
+fn a_shard_at_its_limit_is_sent_few_more_records_than_it_accepts() {
+    const RECORDS: usize = 2_000;
+    for accepted_per_call in [1, 3, 20, 100] {
+        let mut sequencer = with_shards(&[1]);
+        (1..=RECORDS).for_each(|number| sequencer.push(record(number as u64, 0)));
+        let mut calls = Vec::new();
+        while let Some((_, numbers)) = take(&mut sequencer, START) {
+            let result = |at| if at < accepted_per_call { Ok(stored()) } else { Err(throttled(0)) };
+            sequencer.settle(GroupId(1), Ok((0..numbers.len()).map(result).collect()), START);
+            calls.push(numbers.len());
+        }
+
+        let resent: usize = calls[1..].iter().sum();
+        assert!(resent <= 2 * RECORDS, "{resent} records at {accepted_per_call} per call");
+        assert!(calls.len() <= 2 * RECORDS / accepted_per_call, "{} calls at {accepted_per_call}", calls.len());
+        assert_eq!(outcomes(&mut sequencer).len(), RECORDS);
     }
 }
 
