@@ -16,6 +16,7 @@ import reading
 import servers
 import upgrading
 from cluster import wait_until
+from data_commands import Commands
 from majorities import losses, recover_command, voters
 from restorable import assert_restorable, back_up
 
@@ -92,7 +93,8 @@ def a_survivor_that_was_down_gets_the_splits_creations_and_deletions_that_it_mis
     assert declined.returncode == 1 and f"Group {group} continues from node {behind}" in declined.stderr
     (arrival,) = (own["arrival"] for own in planned["last_records"] if own["group"] == group)
     assert arrival < planned["last_backup"] and group in planned["behind_backup"]
-    assert all(text in declined.stderr for text in (arrival, planned["last_backup"], "WARNING: the backup is later"))
+    for text in (arrival, planned["last_backup"], "WARNING: a backup may be later", "backup ls"):
+        assert text in declined.stderr
     assert f"`anabranch {' '.join(recover_command(lost))}`" in _run(api, "health").stdout
     accepted = _answer(api, lost, b"Yes \n")
     assert f"Group {group} is recovered. Its newest surviving record arrived at" in accepted.stdout, accepted.stderr
@@ -108,6 +110,39 @@ def a_survivor_that_was_down_gets_the_splits_creations_and_deletions_that_it_mis
     assert _run(api, "group", "verify").returncode == 0
     assert _run(api, *recover_command(lost), "--yes").stdout == accepted.stdout
     assert_restorable(api, tmp_path / "backups")
+
+
+@pytest.mark.parametrize("is_continuous", [False, True], ids=["single", "continuous"])
+def the_plan_warns_of_a_backup_that_follows_another_within_a_minute(start_cluster, tmp_path, is_continuous):
+    cluster = start_cluster("--no-limits", nodes=5, groups=10)
+    lost, dead = losses(cluster)[0]
+    group, (behind,) = dead.popitem()
+    api = cluster.nodes[min(cluster.nodes.keys() - lost - {behind})].api
+    kinesis = clients.kinesis(api, attempts=10)
+    kinesis.create_stream(StreamName="orders", ShardCount=40)
+    create = ("backup", "create", tmp_path / "backups")
+    with Commands(api) as anabranch:
+        if is_continuous:
+            series = anabranch.start(*create, "--every", "5s")
+            assert series.stdout.readline()
+        else:
+            anabranch.output(*create)
+        _put_to_every_shard(kinesis, "orders", "early")
+        cluster.wait_settled(lag_entries_max=0)
+
+        cluster.nodes[behind].stop()
+        missed = _put_to_every_shard(kinesis, "orders", "missed")
+        if is_continuous:
+            assert any(b" %d records" % (2 * len(missed)) in line for line in series.stdout)
+        else:
+            anabranch.output(*create)
+    for node in lost:
+        cluster.nodes.pop(node).kill()
+    cluster.nodes[behind].start()
+
+    assert group in _plan(api, lost)["behind_backup"]
+    assert "WARNING: a backup may be later" in _run(api, *recover_command(lost), "--yes").stderr
+    assert operators.told(api, "health", "--wait", "--timeout", "100")["healthy"]
 
 
 @pytest.mark.alone

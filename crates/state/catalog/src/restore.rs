@@ -143,6 +143,14 @@ impl ShardMap {
         self.backup_interval.unwrap_or_default()
     }
 
+    /// How much later than [`ShardMap::last_backup`] a backup of that series can have begun without being recorded.
+    /// A continuous backup thus rarely changes the catalog.
+    pub fn backup_resolution(&self) -> Duration {
+        const RESOLUTION: Duration = Duration::from_secs(60);
+        let interval = self.backup_interval();
+        if interval.is_zero() || interval >= RESOLUTION { Duration::ZERO } else { RESOLUTION }
+    }
+
     pub(crate) fn backup_interval_row(&self) -> Option<(Bytes, Bytes)> {
         self.backup_interval.as_ref().map(|row| (RowKey::BackupInterval.encode(), encode_value(row)))
     }

@@ -178,6 +178,7 @@ fn describe(
     let last_backup = map.last_backup().map(|time| time.to_rfc3339());
     let mut status = RecoveryStatus { plan, streams, last_backup, ..RecoveryStatus::default() };
 
+    let latest_backup = map.last_backup().map(|time| time.plus(map.backup_resolution()));
     for (group, nodes) in command.groups.iter().filter(|(group, _)| map.holds_shards(**group)) {
         let mut newest = None;
         for node in nodes {
@@ -186,7 +187,7 @@ fn describe(
             let arrival = replica.newest_arrival.map(|time| time.to_rfc3339());
             status.last_records.push(LastRecord { group: group.0, node: node.0, arrival });
         }
-        status.behind_backup.extend((newest < map.last_backup()).then_some(group.0));
+        status.behind_backup.extend((newest < latest_backup).then_some(group.0));
     }
     status
 }

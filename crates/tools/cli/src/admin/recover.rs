@@ -228,14 +228,13 @@ fn backup_lines(status: &RecoveryStatus) -> Vec<String> {
         Some(time) => format!("The last backup that the catalog knows of began at {time}."),
         None => "The cluster reports no backup.".to_owned(),
     }];
-    if status.catalog.is_some() {
-        lines.push("The catalog may have missed later backups: see `anabranch backup ls LOCATION`.".to_owned());
-    }
+    // It lacks incomplete backups and the last minute of a continuous one. A survivor can also lag.
+    lines.push("The catalog may have missed later backups: see `anabranch backup ls LOCATION`.".to_owned());
     if !status.behind_backup.is_empty() {
         let groups: Vec<String> = status.behind_backup.iter().map(|group| format!("group {group}")).collect();
         lines.push(format!(
-            "WARNING: the backup is later than the last record of {}. Unless those shards were idle, it has records \
-             that this recovery loses. `anabranch backup salvage` keeps both, in a new cluster.",
+            "WARNING: a backup may be later than the last record of {}. If so, it has records that this recovery \
+             loses, unless those shards were idle. `anabranch backup salvage` keeps both, in a new cluster.",
             groups.join(", ")
         ));
     }
