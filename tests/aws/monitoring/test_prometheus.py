@@ -73,7 +73,8 @@ def every_dashboard_query_returns_data(cluster, query, tmp_path):
     events = client.subscribe_to_shard(ConsumerARN=consumer["ConsumerARN"], **start)["EventStream"]
     next(iter(events))
     events.close()
-    empty = list(_dashboard_queries())
+    # The panel of pressure hides the series at zero, which all are on a healthy cluster.
+    empty = [expression.removesuffix(" > 0") for expression in _dashboard_queries()]
     assert empty
 
     def all_have_data():
