@@ -47,6 +47,7 @@ def original(tmp_path_factory):
         wait_until(lambda: len(list(node.data_dir.glob("groups/00000/*.sst"))) > 1, "a flush of the catalog")
         for data in RECORDS:
             kinesis.put_record(StreamName=STREAM, PartitionKey="key", Data=data)
+        wait_until(lambda: _has_flushed_three_times(node.data_dir / "groups/00001"), "the last flush")
         # A corrupt last batch of the log cannot be told from a torn write, so it must hold no record.
         kinesis.add_tags_to_stream(StreamName=STREAM, Tags={"last": "batch"})
     finally:
@@ -54,6 +55,12 @@ def original(tmp_path_factory):
     sparse = _copy(node.data_dir, tmp_path_factory.mktemp("sparse") / "node")
     shutil.rmtree(node.data_dir)
     return sparse
+
+
+def _has_flushed_three_times(store):
+    """A kill during a flush would leave an SST file that the MANIFEST lacks, and whose records the log replays."""
+    tables = [path for path in store.glob("*.sst") if path.stat().st_size > 1 << 20]
+    return len(tables) >= 3 and not any(store.glob("rewrite-*"))
 
 
 def _copy(source, target):
