@@ -15,7 +15,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 /// How long the first write waits for the new group's replicas. A new catalog leader places none for five seconds.
-const REPLICAS_TIMEOUT: Duration = Duration::from_secs(15);
+/// It is below the 15 s after which a joining worker takes its node for unreachable, so the worker learns the cause.
+const REPLICAS_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// Smaller writes, such as leases and checkpoints, are never throttled for the bytes of others.
 const PACED_BYTES_MIN: usize = 4 << 10;
