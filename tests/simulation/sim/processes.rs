@@ -28,7 +28,7 @@ const PLANTED_SEEDS_MAX: u64 = 200;
 const FOUND_WHERE_NODES_MOVE: Bug = Bug::AddsByOldView;
 /// For each bug, a seed that is known to find it. It is tried first.
 const LIKELY_SEEDS: [u64; Bug::ALL.len()] = [
-    4, 1, 1, 1, 1, 9, 1, 12, 1, 2, 2, 37, 4, 1, 2, 3, 4, 3, 8, 2, 4, 16, 2, 18, 9, 32, 6, 34, 41, 64, 48, 36, 49, 46,
+    4, 1, 1, 1, 2, 9, 1, 12, 1, 2, 2, 17, 4, 1, 2, 3, 4, 3, 8, 2, 4, 16, 2, 18, 9, 32, 6, 34, 34, 34, 48, 36, 49, 47,
     44, 47, 8,
 ];
 /// How the message of a panic in the broker starts. The simulator's own checks are under `tests/`.
