@@ -105,7 +105,7 @@ def an_unavailable_shard_has_a_gap_and_an_idle_one_has_none(start_node, tmp_path
     put(0, b"unread")
     put(1, b"unread")
     node.stop()
-    node.environment = shifted_clock(tmp_path, 24 - 20 / 60)
+    node.environment = shifted_clock(tmp_path, 24 - 10 / 60)
     with (
         _unavailable(node.restart().api, [checkpointed, unstarted]) as api,
         Endpoint() as endpoint,
@@ -114,8 +114,9 @@ def an_unavailable_shard_has_a_gap_and_an_idle_one_has_none(start_node, tmp_path
         triggers.commands.environment |= node.environment | {"CLOCK_JUMP_FILE": str(jump)}
         worker = triggers.start(endpoint.option, "--lease-time=3600", "--log-filter=info,anabranch_trigger=debug")
         worker.wait(lambda: worker.metric("shards") == 3)
-        # The records reach their retention between these two checks.
-        for checks, minutes in enumerate([5, 30], 1):
+        # The records reach their retention between these two checks. Only the worker's clock jumps, so after 20
+        # minutes it would miss a heartbeat and join again.
+        for checks, minutes in enumerate([5, 15], 1):
             jump.write_bytes(bytes(minutes * 60))
             line = f'has no unread records shard="{idle}"'
             worker.wait(lambda checks=checks, line=line: worker.stderr.read_text().count(line) == checks)
