@@ -28,14 +28,20 @@ WRITERS = {
 
 
 @pytest.fixture
-def members(tmp_path):
+def is_paced():
+    return True
+
+
+@pytest.fixture
+def members(tmp_path, is_paced):
     """Three nodes whose connections last up to a second."""
+    pacing = "" if is_paced else "kcl_event_interval_ms = 0\n"
     cluster = Cluster(tmp_path / "cluster")
     members = upgrading.configure(cluster, 3, "connection_lifetime_seconds = 1")
     for member in members:
         member.tls = free_address()
         file = Path(member.start_command[-1])
-        file.write_text(f'tls_listen = "{member.tls}"\n{file.read_text()}')
+        file.write_text(f'tls_listen = "{member.tls}"\n{pacing}{file.read_text()}')
     try:
         servers.start(cluster, members)
         cluster.wait_settled()
@@ -96,7 +102,8 @@ def an_sdk_moves_without_a_retry(project, members, balancer, environment, tmp_pa
     assert found == list(enumerate(writing.result()))
 
 
-def kpl_moves_while_kcl_keeps_its_subscriptions(members, balancer, tmp_path):
+@pytest.mark.parametrize("is_paced", [True, False], ids=["paced", "unpaced"])
+def kpl_moves_while_kcl_keeps_its_subscriptions(members, balancer, tmp_path, is_paced):
     KCL.build()
     KPL.build()
     lines = []
@@ -121,7 +128,9 @@ def kpl_moves_while_kcl_keeps_its_subscriptions(members, balancer, tmp_path):
         assert producer.wait(WAIT_SECONDS_MAX) == 0, kpl.log.read_text()
         kcl.wait_for_lines(lines)
     assert sorted(kcl.output.read_text().splitlines()) == sorted(lines)
-    assert [_served(member, "SubscribeToShard") for member in members] == [SHARDS, 0, 0]
+    # Pacing ends a busy subscription on purpose, so only without it does a renewal show that GOAWAY has ended one.
+    if not is_paced:
+        assert [_served(member, "SubscribeToShard") for member in members] == [SHARDS, 0, 0]
 
 
 @contextlib.contextmanager
