@@ -23,8 +23,10 @@ const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// The read buffer of an HTTP/1.1 connection, which bounds a request head and a body chunk. It is also
 /// the maximum HTTP/2 frame size.
 const READ_BUFFER_BYTES: usize = 64 << 10;
-/// The response bytes buffered for one HTTP/2 stream before its handler waits.
-const SEND_BUFFER_BYTES: usize = 256 << 10;
+/// The response bytes buffered for one HTTP/2 stream before its handler waits. A larger chunk is still accepted whole,
+/// and the handler prepares the next one meanwhile. A larger buffer would undo the small batches of a reader with many
+/// shards: while the socket is full, each stream would collect batches until it had filled its buffer.
+const SEND_BUFFER_BYTES: usize = 16 << 10;
 /// For each stream that a client may open, how many it may reset before the server has accepted them (CVE-2023-44487).
 /// While the node is paused, a client's calls time out, and so do their retries.
 const PENDING_RESETS_PER_STREAM: usize = 4;

@@ -14,6 +14,9 @@ const FULL_PAGE_BYTES: usize = 2 << 20;
 const REMOTE_PAGE_DIVISOR: usize = 96;
 /// In a shortage, a batch gets the allowance divided by this.
 const BATCH_DIVISOR: usize = 256;
+/// The batches of the readers that catch up share the allowance divided by this. A slow client holds two batches of
+/// each shard, and base64 adds a third, so together they hold about a third of the account's limit.
+const BACKLOG_DIVISOR: usize = 6;
 /// The smallest size limit of a streaming read's batch.
 pub const BATCH_BYTES_MIN: u64 = 16 << 10;
 
@@ -80,6 +83,15 @@ impl MemoryBudget {
             bytes_for(standing.page_cost_max())
         };
         wanted.min((bytes_max as u64).max(BATCH_BYTES_MIN))
+    }
+
+    /// The size limit of a batch while the node has this many `readers` that are behind the tip.
+    ///
+    /// Readers that start together all find the account empty, so their number must limit them. Readers that start one
+    /// by one each find too small a number, so what the earlier ones hold must limit them too.
+    pub fn backlog_batch_bytes(&self, readers: usize) -> u64 {
+        let share = self.standing().allowance() / BACKLOG_DIVISOR / readers.max(1);
+        (share as u64).max(BATCH_BYTES_MIN)
     }
 
     /// Chooses the size limit for a response from another node. It is `wanted`, reduced if the holder has or expects

@@ -152,6 +152,17 @@ fn five_hundred_batches_fit_their_account_and_do_not_shrink_those_of_another() {
 }
 
 #[test]
+fn two_batches_of_each_reader_fit_although_the_first_readers_were_alone() {
+    let consumer = stream(&MemoryBudget::new(DEFAULT_BYTES), 1);
+    let batch = |readers| {
+        let bytes = consumer.batch_bytes(512 << 10).min(consumer.backlog_batch_bytes(readers));
+        consumer.charge(bytes as usize / 3 * 4).expect("it fits as base64")
+    };
+    let batches = Vec::from_iter((1..=500).flat_map(|readers| [batch(readers), batch(readers)]));
+    assert_eq!(batches[0].bytes(), (512 << 10) / 3 * 4, "a lone reader gets whole batches");
+}
+
+#[test]
 fn an_expected_response_charges_nothing_and_shrinks_only_those_of_its_holder() {
     let budget = MemoryBudget::new(DEFAULT_BYTES);
     let expect = |uid| stream(&budget, uid).expect_response(10 * MIB, 64 << 10);

@@ -5,17 +5,12 @@
 use super::feed::{Membership, Page};
 use crate::gateway::Gateway;
 use anabranch_cluster::{NodeError, ReadRequest};
-use anabranch_runtime::{BATCH_BYTES_MIN, MemoryBudget};
 use anabranch_types::{Counter, Monotonic};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// A reader that needs longer for a reply does not join. Its limit would be charged for pages that it never takes.
 const JOIN_WITHIN: Duration = Duration::from_millis(250);
-
-/// The pages of the readers that catch up share the request memory divided by this. A slow client holds two pages of
-/// each shard, and base64 adds a third, so together they hold about a third of the memory.
-const BACKLOG_DIVISOR: u64 = 8;
 
 /// Counts a gateway's readers that are behind the tip, across all consumers.
 ///
@@ -25,9 +20,8 @@ const BACKLOG_DIVISOR: u64 = 8;
 pub(crate) struct Backlogs(Arc<()>);
 
 impl Backlogs {
-    fn page_bytes_max(&self, memory: &MemoryBudget) -> u64 {
-        let readers = (Arc::strong_count(&self.0) as u64 - 1).max(1);
-        (memory.usage().bytes_max / BACKLOG_DIVISOR / readers).max(BATCH_BYTES_MIN)
+    fn readers(&self) -> usize {
+        Arc::strong_count(&self.0) - 1
     }
 }
 
@@ -67,7 +61,8 @@ impl ShardReader {
         if !self.has_caught_up {
             self.backlog.get_or_insert_with(|| Arc::clone(&gateway.backlogs.0));
         }
-        let bytes_max = request.bytes_max.min(gateway.backlogs.page_bytes_max(&gateway.options.memory));
+        let memory = gateway.options.memory.of(request.holder());
+        let bytes_max = request.bytes_max.min(memory.backlog_batch_bytes(gateway.backlogs.readers()));
         let request = ReadRequest { bytes_max, ..request };
         // Boxed, so that the reads from the feed stay small.
         let reply = Box::pin(gateway.read_until(request, now + request.wait_max, deadline)).await?;
