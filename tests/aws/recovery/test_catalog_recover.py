@@ -81,6 +81,27 @@ def _after(api, number):
     return payloads(client.get_records(ShardIterator=iterator)["Records"])
 
 
+def the_plan_warns_of_a_continuous_backup_that_the_survivors_catalog_has_missed(make_cluster, tmp_path):
+    cluster = _start(make_cluster, 3)
+    survivor, other, _ = cluster.nodes.values()
+    with _commands(other) as anabranch:
+        # The catalog records every backup of this interval, and the survivor has a record from after the first.
+        series = anabranch.start("backup", "create", tmp_path / "backups", "--every", "60s")
+        assert series.stdout.readline()
+        kept = put(other.api, STREAM)
+        anabranch.output("group", "verify")
+        survivor.kill()
+        missed = put(other.api, STREAM)
+        assert any(b" %d records" % (len(kept) + len(missed)) in line for line in series.stdout)
+    _lose(cluster, {2, 3})
+    survivor.start()
+
+    planned = _plan(survivor, *recover_command({2, 3}))
+    [last] = planned["last_records"]
+    assert last["arrival"] > planned["last_backup"] and planned["behind_backup"] == [last["group"]]
+    _recover(survivor, {2, 3})
+
+
 def three_nodes_continue_from_a_survivor_that_has_missed_a_stream(make_cluster, tmp_path):
     cluster = _start(make_cluster, 3)
     survivor, other, _ = cluster.nodes.values()

@@ -36,8 +36,8 @@ pub struct RecoveryStatus {
     pub last_records: Vec<LastRecord>,
     /// When the last backup that the catalog knows of began, in RFC 3339.
     pub last_backup: Option<String>,
-    /// The planned groups whose survivors have no record from after that time, or from a minute later if a continuous
-    /// backup runs. The backup may have more.
+    /// The planned groups whose survivors have no record from after that time, or from after a later continuous backup
+    /// that the catalog may have missed. The backup may have more.
     #[serde(default)]
     pub behind_backup: Vec<u32>,
     /// The folders in the tier whose streams or shards the planned catalog lacks. Their records stay unreadable.

@@ -13,7 +13,7 @@ use anabranch_catalog::{
 };
 use anabranch_cluster::{Survivor, UnknownFolder};
 use anabranch_metadata::{CatalogPlan, CatalogRequest, RecoveryPlanner, RecoveryRejected, latest_catalog};
-use anabranch_types::{GroupId, NodeId};
+use anabranch_types::{GroupId, NodeId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The first attempt deposes a leader that still appends entries.
@@ -78,7 +78,7 @@ impl NodeOperations {
         for _ in 0..TAKEOVER_ATTEMPTS {
             let plan = self.recovery.catalog.plan(asked.clone()).await?;
             self.check_lost(&plan.map, &plan.command.others)?;
-            let status = describe_with_catalog(&plan, &asked.survivors);
+            let status = describe_with_catalog(&plan, &asked.survivors, self.env.now());
             let Some(confirmed) = &request.confirmed else { return Ok(status) };
             check_unchanged(&status.plan, confirmed)?;
             if self.recovery.catalog.begin(&plan).await? {
@@ -106,7 +106,7 @@ impl NodeOperations {
         let sources: BTreeSet<NodeId> = command.groups.values().flatten().copied().collect();
         // The times are only advice, and an older build reports none.
         let (survivors, _) = self.inspect(sources.into_iter().collect(), false).await;
-        let status = describe(map, &command, self.view.load().feature_level, &survivors);
+        let status = describe(map, &command, self.view.load().feature_level, &survivors, latest_backup(map));
         if let Some(confirmed) = request.confirmed.filter(|_| !command.groups.is_empty()) {
             self.begin_recovery(&command, &status.plan, &confirmed).await?;
         }
@@ -161,11 +161,25 @@ fn check_unchanged(plan: &RecoveryPlan, confirmed: &RecoveryPlan) -> Result<(), 
     Ok(())
 }
 
+/// The latest time at which the last backup that `map` has recorded can have begun.
+fn latest_backup(map: &ShardMap) -> Option<Timestamp> {
+    map.last_backup().map(|time| time.plus(map.backup_resolution()))
+}
+
+/// Like [`latest_backup`], for a survivor's catalog. That may have stopped before the next continuous backup, so this
+/// assumes that one has run if it is due by `now`. A survivor with a later record would have recorded it.
+fn latest_backup_of_survivor(map: &ShardMap, now: Timestamp) -> Option<Timestamp> {
+    let interval = map.backup_interval();
+    let is_due = map.last_backup()?.plus(interval) <= now;
+    latest_backup(map).map(|time| if is_due { time.plus(interval) } else { time })
+}
+
 fn describe(
     map: &ShardMap,
     command: &BeginRecovery,
     level: u16,
     survivors: &BTreeMap<NodeId, Survivor>,
+    latest_backup: Option<Timestamp>,
 ) -> RecoveryStatus {
     let lost_nodes = &command.lost_nodes;
     let plan = RecoveryPlan {
@@ -178,7 +192,6 @@ fn describe(
     let last_backup = map.last_backup().map(|time| time.to_rfc3339());
     let mut status = RecoveryStatus { plan, streams, last_backup, ..RecoveryStatus::default() };
 
-    let latest_backup = map.last_backup().map(|time| time.plus(map.backup_resolution()));
     for (group, nodes) in command.groups.iter().filter(|(group, _)| map.holds_shards(**group)) {
         let mut newest = None;
         for node in nodes {
@@ -192,8 +205,9 @@ fn describe(
     status
 }
 
-fn describe_with_catalog(plan: &CatalogPlan, survivors: &BTreeMap<NodeId, Survivor>) -> RecoveryStatus {
-    let mut status = describe(&plan.map, &plan.command.others, CATALOG_RECOVERY_LEVEL, survivors);
+fn describe_with_catalog(plan: &CatalogPlan, survivors: &BTreeMap<NodeId, Survivor>, now: Timestamp) -> RecoveryStatus {
+    let latest_backup = latest_backup_of_survivor(&plan.map, now);
+    let mut status = describe(&plan.map, &plan.command.others, CATALOG_RECOVERY_LEVEL, survivors, latest_backup);
     let catalog = DeadGroup { survivors: vec![plan.command.survivor.0], ..DeadGroup::default() };
     status.plan.groups.insert(0, catalog);
     status.plan.finishes_upgrade = plan.feature_level < CATALOG_RECOVERY_LEVEL;
