@@ -41,10 +41,11 @@ def _salvage(location, *directories, code=0):
     return json.loads(done.stdout)
 
 
-def _restored(start_node, location, code=0):
+def _restored(start_node, location, code=0, is_salvage=True):
     node = start_node()
     done = Commands(node.api).run("backup", "restore", location)
     assert done.returncode == code and b"restored backup" in done.stdout, done.stderr
+    assert (b"its records end earlier" if is_salvage else b"the backup began at") in done.stdout
     return node
 
 
@@ -390,4 +391,4 @@ def three_replicas_that_are_corrupt_in_different_places_give_a_whole_backup(star
     finally:
         cluster.kill_all()
         cluster.end()
-    assert _data(_restored(start_node, location)) == expected
+    assert _data(_restored(start_node, location, is_salvage=False)) == expected

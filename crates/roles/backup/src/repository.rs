@@ -2,6 +2,7 @@
 
 use crate::error::{BackupError, Fault, failed, survivable};
 use crate::manifest::{Claim, Manifest, ObjectRef, State, Streams, Summary, Unread, is_id};
+use crate::salvage::Origin;
 use anabranch_cluster::{pack, unpack};
 use anabranch_s3::{Clients, Location, LocationError, S3Options};
 use anabranch_types::{StreamUid, Timestamp};
@@ -181,8 +182,12 @@ impl Repository {
     }
 
     pub(crate) async fn state(&self, manifest: &Manifest) -> Result<State, BackupError> {
+        self.state_and_origin(manifest).await.map(|(state, _)| state)
+    }
+
+    pub(crate) async fn state_and_origin(&self, manifest: &Manifest) -> Result<(State, Origin), BackupError> {
         let decoded = State::decode(&self.read(&manifest.state).await?, manifest.created);
-        decoded.map(|(state, _)| state).map_err(|_| self.corrupt(&manifest.state.name, "it cannot be decoded"))
+        decoded.map_err(|_| self.corrupt(&manifest.state.name, "it cannot be decoded"))
     }
 
     /// The cluster of an interrupted backup, and the records that it has uploaded.

@@ -39,6 +39,7 @@ use crate::node::{Node, STREAMS_AT_ONCE};
 use crate::prune::pin_name;
 use crate::references::{ReferenceImport, TierReader};
 use crate::repository::{PIN, SKIPPED};
+use crate::salvage::Origin;
 use anabranch_catalog::RESTORE_REMEDY;
 use anabranch_coordination::encode;
 use anabranch_types::{StreamName, StreamUid};
@@ -102,6 +103,9 @@ pub struct Restored {
     /// The streams whose expiring records are older than the longest retention period.
     #[serde(skip)]
     too_old_streams: BTreeSet<String>,
+    /// Whether `backup salvage` has made the backup. Its records then end before its time.
+    #[serde(skip)]
+    pub is_salvage: bool,
 }
 
 impl Restored {
@@ -241,7 +245,7 @@ impl Job<'_> {
         id: &str,
         options: &RestoreOptions,
     ) -> Result<Prepared, BackupError> {
-        let (manifest, state) = self.read_selection(target, id, options).await?;
+        let (manifest, state, origin) = self.read_selection(target, id, options).await?;
         let replaced = self.check_target(node, target, id, &manifest, &state, options).await?;
         if !options.allow_gaps {
             self.check_complete(id, &manifest).await?;
@@ -274,6 +278,7 @@ impl Job<'_> {
             copied_from_tier: false,
             borrowed_until: None,
             too_old_streams: BTreeSet::new(),
+            is_salvage: origin.is_salvage(),
         };
         Ok(Prepared { manifest, state, restored })
     }
@@ -284,7 +289,7 @@ impl Job<'_> {
         target: &Target,
         id: &str,
         options: &RestoreOptions,
-    ) -> Result<(Manifest, State), BackupError> {
+    ) -> Result<(Manifest, State, Origin), BackupError> {
         let mut manifest = self.repository.manifest(id).await.map_err(use_another)?;
         if target.cluster.account != manifest.account {
             let theirs = &manifest.account;
@@ -293,7 +298,7 @@ impl Job<'_> {
             return failed(format!("{reason}: set `account` on all nodes"));
         }
 
-        let mut state = self.repository.state(&manifest).await.map_err(use_another)?;
+        let (mut state, origin) = self.repository.state_and_origin(&manifest).await.map_err(use_another)?;
         if !options.streams.is_empty() {
             choice::narrow(&mut manifest, &mut state, &options.streams)?;
         } else if options.id.is_none() {
@@ -306,7 +311,7 @@ impl Job<'_> {
             }
             self.rename(&manifest, &mut state, name)?;
         }
-        Ok((manifest, state))
+        Ok((manifest, state, origin))
     }
 
     /// Takes steps 3 to 7.

@@ -36,7 +36,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The term and the index of a replica's last entry. The higher one is the newer replica, as in a Raft election.
 type LogEnd = (u64, u64);
 
-/// How new the parts of a salvaged backup are. It follows the [`State`] in its object, where a restore ignores it.
+/// How new the parts of a salvaged backup are. It follows the [`State`] in its object.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Origin {
     /// `None` in an ordinary backup.
@@ -51,6 +51,10 @@ impl Origin {
     /// That of a backup of a running cluster.
     pub fn ordinary(created: Timestamp) -> Self {
         Origin { coordination: created, ..Origin::default() }
+    }
+
+    pub fn is_salvage(&self) -> bool {
+        self.catalog.is_some()
     }
 }
 

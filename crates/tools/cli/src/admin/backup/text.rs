@@ -88,7 +88,14 @@ pub(super) fn verified(
 
 pub(super) fn restored(restored: &Restored) -> String {
     let mut text = format!("restored backup {}: {}\n", restored.backup.id, contents(&restored.backup));
-    text += &format!("the backup began at {}\n", restored.backup.created);
+    let began = &restored.backup.created;
+    text += &if restored.is_salvage {
+        format!(
+            "it was salvaged at {began}, but its records end earlier: the salvage has printed each shard's last one\n"
+        )
+    } else {
+        format!("the backup began at {began}\n")
+    };
     if let Some(TierReferences { bytes, .. }) = restored.backup.tier {
         text += &if restored.copied_from_tier {
             format!("its records in the tier, about {bytes} more bytes, were copied into this cluster\n")
