@@ -4,14 +4,13 @@ import contextlib
 import os
 import re
 import ssl
-import sys
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
 import grpc
-from grpc.experimental.gevent import init_gevent
 
+from . import _gevent
 from ._credentials import Credentials, basic, from_environment, signed, variable
 from ._errors import Error
 
@@ -34,26 +33,12 @@ def claim_process() -> None:
     global _grpc_process
     if not _grpc_process:
         _grpc_process = os.getpid()
-        _follow_gevent()
+        _gevent.switch_grpc()
     if is_forked():
         raise RuntimeError(
             "this process is a fork of one that has used anabranch_client, which gRPC does not support: "
             'fork before the first put or call, or use the start method "spawn" of multiprocessing'
         )
-
-
-def _follow_gevent() -> None:
-    """Under gevent, gRPC's threads are greenlets, and its first wait would block all of them."""
-    monkey = sys.modules.get("gevent.monkey")
-    is_active = getattr(sys.modules.get("grpc._cython.cygrpc"), "g_gevent_activated", False)
-    if monkey and monkey.is_module_patched("threading") and not is_active:
-        init_gevent()
-
-
-def is_in_gevent_hub() -> bool:
-    """An idle process runs its signal handlers there, where nothing can wait."""
-    hub = sys.modules.get("gevent.hub")
-    return hub is not None and isinstance(hub.getcurrent(), hub.Hub)
 
 
 def is_forked() -> bool:

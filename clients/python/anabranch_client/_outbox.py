@@ -33,6 +33,8 @@ class Pending(Future[Stored]):
     unknown_since = math.inf
     failing_since = math.inf
     cause: Error | None = None
+    # Its final error. `exception()` returns it too, but takes a lock for each record.
+    failure: Error | None = None
 
     def __init__(self, entry: bytes, size: int, caller: Caller) -> None:
         super().__init__()
@@ -82,22 +84,29 @@ class Outbox:
 
     def settle(self, results: Sequence[tuple[Pending, Stored | Error]]) -> None:
         """Runs the application's callbacks, so the caller must not hold the lock."""
-        failures = []
         for record, result in results:
-            record.entry = b""
             if isinstance(result, Stored):
                 record.set_result(result)
             else:
-                error = Error(result.code, result.message, result.status, record.unknown_since < math.inf)
-                failures.append((record.number, record.caller, error))
-                record.set_exception(error)
+                record.failure = Error(result.code, result.message, result.status, record.unknown_since < math.inf)
+                record.set_exception(record.failure)
+            record.entry = b""
+        self._remove([record for record, _ in results])
 
+    def finish_settling(self) -> None:
+        """Removes the records that got their results in a `settle` that was interrupted."""
+        with self.changed:
+            done = [record for record in self.pending.values() if record.done()]
+        self._remove(done)
+
+    def _remove(self, done: Sequence[Pending]) -> None:
+        failures = [(record.number, record.caller, record.failure) for record in done if record.failure]
         if failures:
             self.log.record(len(failures), failures[0][2])
         with self.changed:
             if failures:
                 self.flushes.record(failures)
-            for record, _ in results:
+            for record in done:
                 del self.pending[record.number]
                 self.bytes -= record.size + RECORD_OVERHEAD_BYTES
             self.changed.notify_all()

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 import grpc
 
+from . import _gevent
 from ._clock import now
 from ._errors import Error
 from ._link import Link
@@ -79,7 +80,8 @@ class ProduceCall:
     def _requests(self) -> Iterator[pb.ProduceRequest]:
         yield pb.ProduceRequest(open=self._opening)
         while True:
-            with self._outbox.changed:
+            request = None
+            with _gevent.exit_in_main_greenlet(), self._outbox.changed:
                 request = self._next_batch()
             if not request:
                 return

@@ -7,8 +7,8 @@ from concurrent.futures import Future
 from functools import cached_property
 from typing import Self
 
-from . import _exit
-from ._client import Client, claim_process, is_forked, is_in_gevent_hub
+from . import _exit, _gevent
+from ._client import Client, claim_process, is_forked
 from ._clock import now, pause
 from ._errors import Error
 from ._link import Link, stream_ref
@@ -146,8 +146,8 @@ class Producer:
         with self._outbox.changed:
             self._outbox.is_closed = True
             self._outbox.hurry()
-        # In the hub, the thread sends the buffer by itself, and the exit waits for it.
-        if not self._thread or is_in_gevent_hub():
+        # The thread then sends the buffer by itself, and the exit waits for it.
+        if not self._thread or _gevent.cannot_wait_for(self._thread):
             return
         try:
             self.flush(timeout)
@@ -215,23 +215,30 @@ class Producer:
             self._outbox.changed.notify_all()
 
     def _run(self) -> None:
-        failures = 0
-        call_seconds = 0.0
         try:
-            while self._wait_for_work():
-                started_at = now()
-                try:
-                    has_failed = ProduceCall(self._outbox, self._opening, self._linger, call_seconds).run(self._link)
-                except Error as error:
-                    self._reject(error)
-                    has_failed = False
-                call_seconds = now() - started_at
-                failures = failures + 1 if has_failed else 0
-                if has_failed and not self._outbox.is_halted:
-                    pause(failures)
-                self._fail_overdue()
+            while True:
+                with _gevent.exit_in_main_greenlet():
+                    self._repeat_calls()
+                    return
+                self._outbox.finish_settling()
         finally:
             self._finish()
+
+    def _repeat_calls(self) -> None:
+        failures = 0
+        call_seconds = 0.0
+        while self._wait_for_work():
+            started_at = now()
+            try:
+                has_failed = ProduceCall(self._outbox, self._opening, self._linger, call_seconds).run(self._link)
+            except Error as error:
+                self._reject(error)
+                has_failed = False
+            call_seconds = now() - started_at
+            failures = failures + 1 if has_failed else 0
+            if has_failed and not self._outbox.is_halted:
+                pause(failures)
+            self._fail_overdue()
 
     def _wait_for_work(self) -> bool:
         outbox = self._outbox

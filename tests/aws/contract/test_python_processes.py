@@ -61,11 +61,30 @@ for number in range(50, 100):
 """
 GEVENT_SIGNAL = """
 import gevent, signal
+def interrupt(function):
+    def trace(frame, *_):
+        if frame.f_code.co_name == function:
+            sys.settrace(None)
+            signal.raise_signal(signal.SIGTERM)
+    sys.settrace(trace)
+def acknowledge():
+    future = producer.put("key", b"100")
+    future.add_done_callback(lambda _: signal.raise_signal(signal.SIGTERM))
+    producer.put("key", b"101")
+    producer.flush()
+
+signal.signal(signal.SIGTERM, lambda *_: (producer.close(60), sys.exit(0)))
 put_all()
-signal.signal(signal.SIGALRM, lambda *_: (producer.close(60), sys.exit(0)))
-signal.setitimer(signal.ITIMER_REAL, 0.1)
+{}
 gevent.sleep(3600)
 """
+# How the signal arrives in each greenlet, and the number of records by then.
+GREENLETS = {
+    "hub": ("gevent.get_hub().loop.run_callback(signal.raise_signal, signal.SIGTERM)", 100),
+    "producer": ("interrupt('_responses')", 100),
+    "requests": ("interrupt('_next_batch')", 100),
+    "results": ("acknowledge()", 102),
+}
 PATCH = "from gevent import monkey; monkey.patch_all(ssl=False)\n"
 # The handler holds its lock while it waits for the producer.
 LOGGING = """
@@ -185,9 +204,11 @@ def greenlets_of_gevent_share_a_producer(stream, tmp_path, setup):
     assert log == ""
 
 
-def a_close_in_the_hub_of_gevent_drops_nothing(stream, tmp_path):
-    _, log = _run(stream, tmp_path, PATCH + START + GEVENT_SIGNAL)
-    assert (list(stream.stored().values()), log) == (ALL, "")
+@pytest.mark.parametrize("greenlet", GREENLETS)
+def a_handler_that_closes_and_exits_in_any_greenlet_drops_nothing(stream, tmp_path, greenlet):
+    delivery, count = GREENLETS[greenlet]
+    _, log = _run(stream, tmp_path, PATCH + START + GEVENT_SIGNAL.format(delivery))
+    assert (list(stream.stored().values()), log) == ([b"%d" % number for number in range(count)], "")
 
 
 @pytest.mark.parametrize(
