@@ -13,7 +13,7 @@ use crate::encoding::Encoding;
 use crate::kinesis;
 use anabranch_api::{ApiError, ErrorCode, SubscribeToShardEvent, Subscription};
 use anabranch_http::StreamingBody;
-use anabranch_runtime::{Env, MemoryBudget};
+use anabranch_runtime::{Env, MemoryBudget, Turn};
 use anabranch_types::Monotonic;
 use anabranch_types::limits::SUBSCRIPTION_TAKEOVER_AFTER;
 use bytes::Bytes;
@@ -109,7 +109,8 @@ impl Events {
 
         let message = match next {
             Ok(event) => {
-                let event = event?;
+                let mut event = event?;
+                let turn = event.turn.take();
                 let stage = if event.child_shards.is_empty() { Stage::Running } else { Stage::ShardEnded };
                 let pacing = self.pacing.as_mut().filter(|_| Pacing::applies_to(&event));
                 let encoded = shared_message(self.encoding, event, &self.memory);
@@ -117,7 +118,7 @@ impl Events {
                     pacing.count(encoded.len());
                 }
                 let charged = charged(encoded, &self.memory, &self.connection).await;
-                charged.map(|message| (message, stage))
+                charged.map(|message| (Turn::hold(turn, message), stage))
             }
             // A caller that has lost its right must not hold the subscription any longer.
             Err(error) if error.code.is_denial() => return Some((exception(self.encoding, &error), Stage::Over)),

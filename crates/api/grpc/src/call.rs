@@ -5,7 +5,7 @@ use crate::charged_body::{CallMemory, RequestBody};
 use crate::options::GrpcOptions;
 use crate::streaming::StreamingCalls;
 use anabranch_api::{Kinesis, Numbering, RequestContext};
-use anabranch_runtime::Env;
+use anabranch_runtime::{Env, SendWindow};
 use anabranch_types::{Monotonic, RequestId};
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,6 +24,7 @@ pub(crate) struct Call {
     /// Lets a stream discard input that it no longer processes.
     pub body: RequestBody,
     pub bytes: CallMemory,
+    pub send_window: SendWindow,
     pub shared: Arc<Shared>,
     /// Its task group starts stopping when the node drains.
     pub env: Env,
@@ -58,6 +59,7 @@ impl Call {
             deadline,
             numbering: Numbering::None,
             stream_uid: None,
+            send_window: Some(self.send_window.clone()),
         }
     }
 

@@ -6,7 +6,7 @@
 //! Bytes that wait for the client can be evicted: an incomplete message or an unread response. Records that Produce
 //! has accepted are being written, and cannot.
 
-use anabranch_runtime::{BudgetExhausted, Charge, ClientWait, Holder, MemoryBudget, charge_ahead};
+use anabranch_runtime::{BudgetExhausted, Charge, ClientWait, Holder, MemoryBudget, Turn, charge_ahead};
 use anabranch_types::StreamName;
 use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming};
@@ -54,6 +54,8 @@ struct State {
     is_writing: bool,
     /// The data stream of a Produce call, until its backpressure has taken it.
     data_stream: Option<StreamName>,
+    /// That of the message that is being encoded.
+    turn: Option<Turn>,
 }
 
 fn cost(bytes: usize) -> usize {
@@ -72,6 +74,7 @@ impl CallMemory {
             wait: None,
             is_writing: false,
             data_stream: None,
+            turn: None,
         }));
         CallMemory { state, evict }
     }
@@ -175,12 +178,18 @@ impl CallMemory {
         self.budget().wait_for_client(bytes, self.evict.clone())
     }
 
+    /// Makes `turn` last until the next large response chunk is written.
+    pub fn send_next_in(&self, turn: Turn) {
+        self.state.lock().turn = Some(turn);
+    }
+
     /// Charges a response chunk until the client has read it.
     pub fn outgoing(&self, part: Bytes) -> Result<Bytes, BudgetExhausted> {
         if part.len() <= SMALL_PART_BYTES {
             return Ok(part);
         }
-        Ok(self.budget().charge(part.len())?.hold_for_client(part, self.evict.clone()))
+        let turn = self.state.lock().turn.take();
+        Ok(Turn::hold(turn, self.budget().charge(part.len())?.hold_for_client(part, self.evict.clone())))
     }
 
     /// Like [`CallMemory::outgoing`], for a chunk that the client must receive. It takes over the charge of a

@@ -106,8 +106,10 @@ pub(crate) async fn run(call: Call, mut cursor: Cursor, messages: mpsc::Sender<M
         call.bytes.set_holder(page.holder.clone());
         cursor.last = page.records.last().or(cursor.last);
         let next = page.next.clone();
+        // A read that has waited for its turn reports a lag, although the shard may have no further record.
+        let has_caught_up = is_behind && page.millis_behind_latest == 0;
         is_behind = page.millis_behind_latest > 0;
-        if is_first || page.records.last().is_some() || next.is_none() || page.trimmed.is_some() {
+        if is_first || has_caught_up || page.records.last().is_some() || next.is_none() || page.trimmed.is_some() {
             let _wait = call.bytes.wait_for_client(held_bytes(bytes_max, limits.follow_bytes));
             let sent = send(page, limits.follow_bytes, &messages);
             if while_open(&call, &messages, sent).await? != Some(true) {

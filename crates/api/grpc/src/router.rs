@@ -203,6 +203,7 @@ impl GrpcApi {
             accepts_compressed: parts.headers.get("anabranch-compressed").is_some_and(|codec| codec == "zstd"),
             body: shared_body,
             bytes,
+            send_window: connection.send_window(),
             shared: Arc::clone(&self.shared),
             env: Env { tasks: connection.tasks, ..self.env.clone() },
         };

@@ -5,10 +5,12 @@
 
 use crate::call::Call;
 use crate::errors::CallError;
-use crate::streaming::{BUFFERED_MESSAGES_MAX, while_open};
+use crate::streaming::{BUFFERED_MESSAGES_MAX, ResponseStream, while_open};
 use crate::wire;
 use anabranch_api::{SubscribeToShard, SubscribeToShardEvent, Subscription};
 use anabranch_proto::latest::{SubscribeToShardRequest, SubscribeToShardResponse};
+use anabranch_runtime::Turn;
+use futures::{StreamExt, TryStreamExt};
 use prost::Message;
 use tokio::sync::mpsc;
 use tonic::Status;
@@ -31,21 +33,37 @@ pub(crate) async fn begin(call: &Call, request: SubscribeToShardRequest) -> Resu
 pub(crate) async fn run(
     call: Call,
     mut subscription: Box<dyn Subscription>,
-    messages: mpsc::Sender<SubscribeToShardResponse>,
+    messages: mpsc::Sender<(SubscribeToShardResponse, Option<Turn>)>,
 ) -> Result<(), Status> {
     call.bytes.set_holder(subscription.holder());
     loop {
         let next = while_open(&call, &messages, subscription.next_event()).await?;
         let Some(next) = next else { return Ok(()) };
-        let Some(event) = next.map_err(|error| CallError::from(error).to_status())? else { return Ok(()) };
+        let Some(mut event) = next.map_err(|error| CallError::from(error).to_status())? else { return Ok(()) };
+        let turn = event.turn.take();
         let message = message(event);
         // Assume that the buffered messages are as large as this one.
         let _wait = call.bytes.wait_for_client(message.encoded_len().saturating_mul(1 + BUFFERED_MESSAGES_MAX));
-        let sent = async { messages.send(message).await.is_ok() };
+        let sent = async { messages.send((message, turn)).await.is_ok() };
         if while_open(&call, &messages, sent).await? != Some(true) {
             return Ok(());
         }
     }
+}
+
+/// Passes the turn of each message to the chunk that tonic encodes from it.
+pub(crate) fn in_turns(
+    call: &Call,
+    messages: ResponseStream<(SubscribeToShardResponse, Option<Turn>)>,
+) -> ResponseStream<SubscribeToShardResponse> {
+    let memory = call.bytes.clone();
+    let pass_turn = move |(message, turn)| {
+        if let Some(turn) = turn {
+            memory.send_next_in(turn);
+        }
+        message
+    };
+    messages.map_ok(pass_turn).boxed()
 }
 
 fn message(event: SubscribeToShardEvent) -> SubscribeToShardResponse {

@@ -5,7 +5,7 @@
 use crate::backend::{self, Backend};
 use crate::connection::ConnectionState;
 use anabranch_api::{ApiError, Origin, Principal};
-use anabranch_runtime::{MemoryBudget, TaskGroup};
+use anabranch_runtime::{MemoryBudget, SendWindow, TaskGroup};
 use bytes::Bytes;
 use http::request::Parts;
 use http::{Request, Response};
@@ -57,6 +57,10 @@ impl ConnectionContext {
     /// ServiceUnavailable if the node is starting, or was draining when the connection opened.
     pub fn resolve<T: ?Sized>(&self, backend: &Backend<T>) -> Result<Arc<T>, ApiError> {
         if self.state.opened_during_drain { Err(backend::draining()) } else { backend.get().cloned() }
+    }
+
+    pub fn send_window(&self) -> SendWindow {
+        self.state.send_window.clone()
     }
 
     /// Records that `caller` has authenticated. The connection counts against its first caller.

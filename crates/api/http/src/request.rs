@@ -221,6 +221,7 @@ impl HttpServer {
                 deadline: self.env.clock.monotonic() + self.options.timeouts.request,
                 numbering: Numbering::None,
                 stream_uid: None,
+                send_window: None,
             };
             if let Some(reply) = exchange.service.call_unsigned(&body, &context, self.env.clock.wall()) {
                 return reply;
@@ -305,6 +306,7 @@ impl HttpServer {
             deadline: self.env.clock.monotonic() + timeout,
             numbering: Numbering::None,
             stream_uid: None,
+            send_window: Some(connection.send_window.clone()),
         };
 
         let env = &self.api_env;

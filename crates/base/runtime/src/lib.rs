@@ -36,7 +36,7 @@ pub use disk_space::DiskSpace;
 pub use env::Env;
 pub use memory::{
     BATCH_BYTES_MIN, BudgetExhausted, Charge, ClientWait, ExpectedResponse, MemoryBudget, MemoryUse, ReceiveBuffer,
-    SLOW_AFTER, charge_ahead, response_cost,
+    Reservation, SLOW_AFTER, SendWindow, Sender, Turn, charge_ahead, response_cost,
 };
 pub use pool::{Holder, Holding, Pool, PoolReport, PoolUnit, Pools, Pressure, PressureKind, Share, leaves_room};
 pub use progress::{BUFFER_DRAIN_MAX, Progress, Stalled, TRANSFER_BYTES_PER_SECOND_MIN, transfer_time};

@@ -7,10 +7,12 @@
 mod eviction;
 mod pages;
 mod receive_buffer;
+mod send_window;
 
 pub use eviction::{ClientWait, SLOW_AFTER};
 pub use pages::{BATCH_BYTES_MIN, ExpectedResponse, response_cost};
 pub use receive_buffer::ReceiveBuffer;
+pub use send_window::{Reservation, SendWindow, Sender, Turn};
 
 use crate::pool::{Pool, Pressure, PressureKind, Share};
 use anabranch_types::Holder;

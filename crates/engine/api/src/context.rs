@@ -1,6 +1,7 @@
 //! The caller and the parameters that accompany every request.
 
 use crate::{SecretKey, Session};
+use anabranch_runtime::SendWindow;
 use anabranch_types::{AccountId, Monotonic, RecordId, Region, RequestId, StreamUid, WriterId};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -97,6 +98,8 @@ pub struct RequestContext {
     pub numbering: Numbering,
     /// The stream that a Produce call is bound to. Another stream of its name is then not found.
     pub stream_uid: Option<StreamUid>,
+    /// That of the client's connection. Only subscriptions and Follow use it.
+    pub send_window: Option<SendWindow>,
 }
 
 impl RequestContext {

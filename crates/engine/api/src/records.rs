@@ -3,6 +3,7 @@
 use crate::error::{ApiError, ErrorCode};
 use crate::stream_selector::StreamSelector;
 use crate::trim::TrimGap;
+use anabranch_runtime::Turn;
 use anabranch_types::limits::RECORD_BYTES_MAX;
 use anabranch_types::{
     AGGREGATE_MAGIC, Chunks, HashKey, HashKeyRange, Holder, InvalidChunk, PartitionKey, RecordDistribution,
@@ -62,6 +63,8 @@ pub struct GetRecordsOutput<R = Vec<Record>> {
     pub trimmed: Option<TrimGap>,
     /// The account for the memory of the response.
     pub holder: Holder,
+    /// Set for a large record of Follow. Keep it until the connection has written the record.
+    pub turn: Option<Turn>,
 }
 
 impl GetRecordsOutput<ReadRecords> {
@@ -75,8 +78,8 @@ impl GetRecordsOutput<ReadRecords> {
 
 impl<R> GetRecordsOutput<R> {
     pub fn map_records<T>(self, map: impl FnOnce(R) -> T) -> GetRecordsOutput<T> {
-        let GetRecordsOutput { records, next, millis_behind_latest, child_shards, trimmed, holder } = self;
-        GetRecordsOutput { records: map(records), next, millis_behind_latest, child_shards, trimmed, holder }
+        let GetRecordsOutput { records, next, millis_behind_latest, child_shards, trimmed, holder, turn } = self;
+        GetRecordsOutput { records: map(records), next, millis_behind_latest, child_shards, trimmed, holder, turn }
     }
 }
 

@@ -1,5 +1,6 @@
 //! Operations on registered consumers, and their subscriptions.
 
+mod call_reader;
 mod feed;
 mod list_stream_consumers;
 pub(crate) mod lookup;
@@ -9,6 +10,7 @@ mod spacing;
 mod subscribe_to_shard;
 mod subscription;
 
+pub(crate) use call_reader::CallReader;
 pub(crate) use feed::Feeds;
 pub(crate) use list_stream_consumers::list_stream_consumers;
 pub(crate) use register_stream_consumer::register_stream_consumer;

@@ -231,5 +231,6 @@ fn context() -> RequestContext {
         deadline: Monotonic::MAX,
         numbering: Numbering::None,
         stream_uid: None,
+        send_window: None,
     }
 }

@@ -1,7 +1,7 @@
 //! Implements the service trait for [`Gateway`]: each operation checks its call rate, then runs its handler. Every
 //! operation that the table marks as a change is written to the audit log here.
 
-use crate::consumers::ShardReader;
+use crate::consumers::CallReader;
 use crate::gateway::Gateway;
 use crate::records;
 use crate::records::get_records::Caller;
@@ -118,7 +118,7 @@ impl Kinesis for Gateway {
         request: GetRecords,
         state: &'a mut FollowState,
     ) -> Call<'a, GetRecordsOutput<ReadRecords>> {
-        let reader: &mut ShardReader = state.get_or_default();
+        let reader: &mut CallReader = state.get_or_default();
         Box::pin(async move {
             let position = records::get_records::decrypt_iterator(self, &request)?;
             records::get_records::read(self, context, &request, position, Caller::Follow(reader)).await

@@ -34,6 +34,7 @@ pub(super) fn event(data: &[u8]) -> SubscribeToShardEvent {
         child_shards: Vec::new(),
         trimmed: None,
         encoded: None,
+        turn: None,
     }
 }
 

@@ -4,7 +4,7 @@ use crate::charged_body::{CallMemory, no_memory};
 use crate::framing::PREFIX_BYTES;
 use crate::streaming::ResponseStream;
 use anabranch_proto::latest::FollowResponse;
-use anabranch_runtime::{BudgetExhausted, ClientWait};
+use anabranch_runtime::{BudgetExhausted, ClientWait, Turn};
 use bytes::{BufMut, Bytes};
 use futures::{StreamExt, stream};
 use http::HeaderMap;
@@ -29,12 +29,13 @@ pub(crate) struct Message {
     pub fields: FollowResponse,
     /// They are already charged to the memory budget.
     pub lists: Vec<Bytes>,
+    pub turn: Option<Turn>,
 }
 
 impl Message {
     /// The prefix and the encoded message, in pieces that wait for the client.
     fn into_frames(self, memory: &CallMemory) -> Result<Vec<Bytes>, BudgetExhausted> {
-        let Message { fields, mut lists } = self;
+        let Message { fields, mut lists, turn } = self;
         let chunks_bytes: usize = lists.iter().map(Bytes::len).sum();
         let copied_bytes = if chunks_bytes <= COPIED_BYTES_MAX { chunks_bytes } else { 0 };
         let mut head = Vec::with_capacity(PREFIX_BYTES + fields.encoded_len() + FIELD_HEAD_BYTES_MAX + copied_bytes);
@@ -52,7 +53,8 @@ impl Message {
             lists.drain(..).for_each(|list| head.put_slice(&list));
         }
         let unread = |bytes: Bytes| Bytes::from_owner(Unread { _wait: memory.wait_for_client(bytes.len()), bytes });
-        Ok([memory.outgoing(head.into())?].into_iter().chain(lists.into_iter().map(unread)).collect())
+        let frames = [memory.outgoing(head.into())?].into_iter().chain(lists.into_iter().map(unread));
+        Ok(frames.map(|frame| Turn::hold(turn.clone(), frame)).collect())
     }
 }
 
@@ -115,7 +117,7 @@ mod tests {
     async fn a_large_list_is_neither_copied_nor_charged_again_and_can_be_evicted() {
         let (budget, evict) = (MemoryBudget::new(100_000), CancellationToken::new());
         let list = budget.charge(90_000).expect("it fits").hold(vec![7; 60_000].into());
-        let message = Message { fields: FollowResponse::default(), lists: vec![list.clone()] };
+        let message = Message { fields: FollowResponse::default(), lists: vec![list.clone()], turn: None };
         let frames = message.into_frames(&CallMemory::new(budget.clone(), evict.clone())).expect("it needs no memory");
         assert_eq!((frames[1].as_ptr(), budget.free_bytes()), (list.as_ptr(), 10_000));
         tokio::time::advance(SLOW_AFTER).await;
@@ -134,7 +136,7 @@ mod tests {
             let fields = FollowResponse { millis_behind_latest, ..FollowResponse::default() };
             let expected = FollowResponse { chunks: lists.concat().into(), ..fields.clone() }.encode_to_vec();
             let memory = CallMemory::new(MemoryBudget::unbounded(), CancellationToken::new());
-            let frames = Message { fields, lists }.into_frames(&memory)?;
+            let frames = Message { fields, lists, turn: None }.into_frames(&memory)?;
             prop_assert_eq!(frames.concat(), [&[0][..], &(expected.len() as u32).to_be_bytes(), &expected].concat());
         }
     }

@@ -8,7 +8,7 @@ use anabranch_types::{ChunkList, SequenceNumber, Timestamp};
 
 /// At least one message. Each holds up to `bytes_max` once it is expanded, or one larger record or list.
 pub(super) fn split(page: GetRecordsOutput<ReadRecords>, bytes_max: u64) -> impl Iterator<Item = Message> {
-    let GetRecordsOutput { records, millis_behind_latest, mut child_shards, mut trimmed, .. } = page;
+    let GetRecordsOutput { records, millis_behind_latest, mut child_shards, mut trimmed, mut turn, .. } = page;
     let (mut records, mut lists, base) = match records {
         ReadRecords::Unpacked(records) => (records.into_iter(), Vec::new().into_iter(), String::new()),
         ReadRecords::Packed { epoch, chunks } => {
@@ -35,7 +35,8 @@ pub(super) fn split(page: GetRecordsOutput<ReadRecords>, bytes_max: u64) -> impl
             Some(lag) => fields.millis_behind_latest = millis_behind_latest.saturating_add(lag).max(1),
             None => (fields.child_shards, is_done) = (child_shards.drain(..).map(wire::child_out).collect(), true),
         }
-        Some(Message { fields, lists: lists.by_ref().take(list_count).map(|list| list.bytes().clone()).collect() })
+        let lists = lists.by_ref().take(list_count).map(|list| list.bytes().clone()).collect();
+        Some(Message { fields, lists, turn: turn.take() })
     })
 }
 

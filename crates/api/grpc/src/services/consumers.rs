@@ -69,5 +69,6 @@ pub(super) async fn subscribe_to_shard(
     let subscription = subscribe::begin(call, request.into_inner()).await.map_err(|error| error.to_status())?;
     call.bytes.release_all();
     let run = |messages| subscribe::run(call.clone(), subscription, messages);
-    Ok(streaming::open_reader(call, permit, "grpc_subscription", run))
+    Ok(streaming::open_reader(call, permit, "grpc_subscription", run)
+        .map(|messages| subscribe::in_turns(call, messages)))
 }

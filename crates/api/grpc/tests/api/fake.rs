@@ -190,6 +190,7 @@ fn respond_about_records(fake: &FakeKinesis) {
             child_shards: if ended { vec![child()] } else { Vec::new() },
             trimmed: None,
             holder: anabranch_types::Holder::Anonymous,
+            turn: None,
         })
     });
 }

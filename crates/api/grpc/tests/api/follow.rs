@@ -62,6 +62,7 @@ impl Shard {
             child_shards: if ended { vec![child()] } else { Vec::new() },
             trimmed: None,
             holder: anabranch_types::Holder::Anonymous,
+            turn: None,
         })
     }
 

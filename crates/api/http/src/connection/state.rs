@@ -3,7 +3,7 @@
 use super::last_signer::LastSigner;
 use super::slots::Slot;
 use anabranch_api::{Origin, Principal};
-use anabranch_runtime::Holder;
+use anabranch_runtime::{Holder, SendWindow};
 use tokio_util::sync::CancellationToken;
 
 /// Where a connection comes from and how to close it. Clones share the slot and the token.
@@ -16,6 +16,7 @@ pub(crate) struct ConnectionState {
     pub(crate) close: CancellationToken,
     pub(crate) slot: Slot,
     pub(crate) last_signer: LastSigner,
+    pub(crate) send_window: SendWindow,
 }
 
 impl ConnectionState {

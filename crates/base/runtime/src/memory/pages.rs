@@ -67,6 +67,11 @@ impl MemoryBudget {
         pool.inspect(|accounts| Standing { held: accounts.held_by(&self.holder), free: accounts.free(), capacity })
     }
 
+    /// What the holder may still take.
+    pub(super) fn allowance(&self) -> usize {
+        self.standing().allowance()
+    }
+
     /// Whether the holder should give up what it has read ahead.
     pub fn is_short(&self) -> bool {
         self.standing().is_short()

@@ -248,6 +248,7 @@ impl BackupService {
             deadline: self.deadline(),
             numbering: anabranch_api::Numbering::None,
             stream_uid: None,
+            send_window: None,
         };
         match self.gateway.import_coordination(&context, command).await {
             Ok(Reply::NotImported(reason)) => Err(rejected(format!("cannot restore tables and groups: {reason}"))),

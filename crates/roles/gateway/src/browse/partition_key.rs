@@ -31,6 +31,7 @@ impl Gateway {
                 deadline,
                 numbering: Numbering::None,
                 stream_uid: Some(map.stream.uid),
+                send_window: None,
             };
             partition_key(self, &context, map.stream.name.clone(), shard, hash).await
         })

@@ -37,7 +37,7 @@ pub(crate) struct ShardReader {
 }
 
 impl ShardReader {
-    /// Serves a long poll. All requests must belong to one shard and one client. Cancel-safe.
+    /// Serves a read. All requests must belong to one shard and one client. Cancel-safe.
     ///
     /// # Errors
     /// Those of [`anabranch_cluster::StorageNode::read`].
@@ -48,6 +48,12 @@ impl ShardReader {
         deadline: Monotonic,
     ) -> Result<Page, NodeError> {
         let now = gateway.env.clock.monotonic();
+        // A read without a wait must prove that no acknowledged record is missing, which a feed cannot.
+        let may_use_feed = !request.wait_max.is_zero();
+        if !may_use_feed {
+            self.tip = None;
+            self.membership = None;
+        }
         if self.tip.take().is_some_and(|(next, read_at)| next == request.from && now < read_at + JOIN_WITHIN) {
             self.membership = Membership::join(gateway, request);
         }
@@ -70,7 +76,7 @@ impl ShardReader {
         self.has_caught_up = reply.millis_behind_latest == 0;
         if self.has_caught_up {
             self.backlog = None;
-            self.tip = (!reply.ended).then(|| (reply.next, gateway.env.clock.monotonic()));
+            self.tip = (may_use_feed && !reply.ended).then(|| (reply.next, gateway.env.clock.monotonic()));
         }
         Ok(reply.into())
     }

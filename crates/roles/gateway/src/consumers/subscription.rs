@@ -4,8 +4,8 @@
 //! consumer's slot. A subscription survives leader changes and group splits, because the next read depends only on
 //! what was already delivered (I5).
 
+use super::call_reader::CallReader;
 use super::feed::Page;
-use super::shard_reader::ShardReader;
 use crate::encryption;
 use crate::gateway::Gateway;
 use crate::monitoring::record_event;
@@ -18,6 +18,7 @@ use anabranch_api::{
 };
 use anabranch_catalog::{CONTINUATION_LEVEL, Shard};
 use anabranch_cluster::{Attempt, ClusterView, NodeError, ReadRequest, ShardKey, SubscriptionRead};
+use anabranch_runtime::{SendWindow, Turn};
 use anabranch_types::{
     ConsumerArn, Counter, Holder, MapVersion, Monotonic, RequestId, SequenceNumber, StreamUid, Timestamp, limits,
 };
@@ -60,8 +61,9 @@ pub(crate) struct ShardSubscription {
     continues_between_records: bool,
     millis_behind_latest: u64,
     /// The result of the read that established the subscription.
-    first: Option<Page>,
-    reader: ShardReader,
+    first: Option<(Page, Option<Turn>)>,
+    reader: CallReader,
+    send_window: Option<SendWindow>,
     last_event_at: Monotonic,
     /// When the current run of failures began.
     failing_since: Option<Monotonic>,
@@ -105,7 +107,8 @@ impl ShardSubscription {
             // The lag is unknown until the first read.
             millis_behind_latest: 1,
             first: None,
-            reader: ShardReader::default(),
+            reader: CallReader::default(),
+            send_window: context.send_window.clone(),
             last_event_at: now,
             failing_since: None,
             is_over: false,
@@ -119,7 +122,7 @@ impl ShardSubscription {
     /// [`NodeError::fetching`], the next read claims the slot.
     pub(crate) async fn begin(&mut self, deadline: Monotonic) -> Result<(), NodeError> {
         let request = self.request(WAIT_MIN, true);
-        self.first = Some(self.reader.read(&self.gateway, request, deadline).await?);
+        self.first = Some(self.reader.read(&self.gateway, self.send_window.as_ref(), request, deadline).await?);
         Ok(())
     }
 
@@ -158,13 +161,13 @@ impl ShardSubscription {
                 let wait = until_heartbeat.max(WAIT_MIN);
                 let deadline = self.gateway.env.clock.monotonic() + wait + RESPONSE_TIMEOUT;
                 let request = self.request(wait, false);
-                let read = self.reader.read(&self.gateway, request, deadline);
+                let read = self.reader.read(&self.gateway, self.send_window.as_ref(), request, deadline);
                 self.target.while_registered(&self.gateway, read).await?
             }
         };
 
         match read {
-            Ok(page) => self.build_event(page).await,
+            Ok((page, turn)) => self.build_event(page, turn).await,
             Err(NodeError::Throttled { retry_after, .. }) => self.pause(self.gateway.env.sleep(retry_after)).await,
             // The fetch from the tier continues, so this is no failure however long it takes.
             Err(error) if error.is_fetching() => self.pause(std::future::ready(())).await,
@@ -205,7 +208,7 @@ impl ShardSubscription {
     }
 
     /// Turns a read into an event, and advances the position.
-    async fn build_event(&mut self, page: Page) -> Result<Option<SubscribeToShardEvent>, ApiError> {
+    async fn build_event(&mut self, page: Page, turn: Option<Turn>) -> Result<Option<SubscribeToShardEvent>, ApiError> {
         let (mut reply, encoded) = page.into_parts()?;
         let count = reply.records.len();
         assert!(reply.next >= self.next, "I5: a subscription went back from {:?} to {:?}", self.next, reply.next);
@@ -249,6 +252,7 @@ impl ShardSubscription {
                     continuation: None,
                     child_shards,
                     trimmed,
+                    turn,
                     ..self.event(records)
                 }));
             }
@@ -265,7 +269,7 @@ impl ShardSubscription {
         // Use the shared encoding only if the event equals that of the other subscriptions. It differs if decryption
         // stopped early, or if its continuation has the older form.
         let encoded = encoded.filter(|_| records.len() == count && self.continues_between_records);
-        Ok(Some(SubscribeToShardEvent { trimmed, encoded, ..self.event(records) }))
+        Ok(Some(SubscribeToShardEvent { trimmed, encoded, turn, ..self.event(records) }))
     }
 
     fn event(&self, records: Vec<Record>) -> SubscribeToShardEvent {
@@ -277,6 +281,7 @@ impl ShardSubscription {
             child_shards: Vec::new(),
             trimmed: None,
             encoded: None,
+            turn: None,
         }
     }
 

@@ -112,6 +112,7 @@ fn own_context() -> RequestContext {
         deadline: Monotonic::MAX,
         numbering: anabranch_api::Numbering::None,
         stream_uid: None,
+        send_window: None,
     }
 }
 

@@ -6,7 +6,7 @@
 use super::get_shard_iterator::known_shard;
 use super::parking;
 use super::resume;
-use crate::consumers::ShardReader;
+use crate::consumers::CallReader;
 use crate::encryption;
 use crate::gateway::{Gateway, token_keys};
 use crate::monitoring::record_read;
@@ -19,6 +19,7 @@ use anabranch_api::{
 use anabranch_catalog::{Shard, StreamMap, StreamStatus};
 use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest, ShardKey};
 use anabranch_limiter::Bucket;
+use anabranch_runtime::Turn;
 use anabranch_types::{GroupId, Holder, Monotonic, ShardId, StreamArn, limits};
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,7 +30,7 @@ pub(crate) enum Caller<'a> {
     Aws,
     Grpc,
     /// Its long polls may come from a feed.
-    Follow(&'a mut ShardReader),
+    Follow(&'a mut CallReader),
 }
 
 pub(crate) async fn get_records(
@@ -64,6 +65,10 @@ pub(crate) async fn read(
 
     let started = gateway.env.clock.monotonic();
     let reply = read_shard(gateway, context, request, &position, shard.group, &mut caller).await;
+    let (reply, turn) = match reply {
+        Ok((reply, turn)) => (Ok(reply), turn),
+        Err(error) => (Err(error), None),
+    };
     record_read(gateway, &map, position.shard, &reply, request.wait_max.is_zero().then_some(started));
     let mut reply = reply.map_err(|error| match error {
         NodeError::NoSuchShard { .. } => absent(),
@@ -87,7 +92,7 @@ pub(crate) async fn read(
         // Report a lag, because a client that stops at a lag of 0 would never see the children.
         reply.millis_behind_latest = reply.millis_behind_latest.max(1);
     }
-    output(gateway, &map, shard, position, reply, records, is_over)
+    Ok(GetRecordsOutput { turn, ..output(gateway, &map, shard, position, reply, records, is_over)? })
 }
 
 /// Requests the records from `group`, within the limits of a call.
@@ -98,7 +103,7 @@ async fn read_shard(
     position: &Position,
     group: GroupId,
     caller: &mut Caller<'_>,
-) -> Result<ReadReply, NodeError> {
+) -> Result<(ReadReply, Option<Turn>), NodeError> {
     let bytes_max = request.bytes_max.unwrap_or(limits::GET_RECORDS_BYTES_MAX).min(limits::GET_RECORDS_BYTES_MAX);
     let read = ReadRequest {
         group,
@@ -116,10 +121,11 @@ async fn read_shard(
     let timeout = gateway.options.read_timeout;
     let deadline = gateway.deadline(context, timeout.saturating_add(request.wait_max));
     match caller {
-        Caller::Follow(reader) if !read.wait_max.is_zero() => {
-            Ok(reader.read(gateway, read, deadline).await?.into_reply())
+        Caller::Follow(reader) => {
+            let (page, turn) = reader.read(gateway, context.send_window.as_ref(), read, deadline).await?;
+            Ok((page.into_reply(), turn))
         }
-        _ => gateway.read_until(read, deadline.minus(timeout), deadline).await,
+        Caller::Aws | Caller::Grpc => Ok((gateway.read_until(read, deadline.minus(timeout), deadline).await?, None)),
     }
 }
 
@@ -201,7 +207,7 @@ fn output(
 
     let trimmed = reply.trimmed.map(|last| TrimGap::new(shard.epoch(), last));
     let millis_behind_latest = reply.millis_behind_latest;
-    Ok(GetRecordsOutput { records, next, millis_behind_latest, child_shards, trimmed, holder })
+    Ok(GetRecordsOutput { records, next, millis_behind_latest, child_shards, trimmed, holder, turn: None })
 }
 
 /// The shards that a reader continues with at the end of `shard`.

@@ -48,6 +48,7 @@ pub fn context() -> RequestContext {
         deadline: Monotonic::MAX,
         numbering: anabranch_api::Numbering::None,
         stream_uid: None,
+        send_window: None,
     }
 }
 

@@ -145,6 +145,7 @@ mod tests {
             child_shards: Vec::new(),
             trimmed: None,
             holder: anabranch_types::Holder::Anonymous,
+            turn: None,
         };
         let expected = response_bytes(&slice);
         let response = encode(slice);
@@ -161,6 +162,7 @@ mod tests {
             child_shards: Vec::new(),
             trimmed: None,
             holder: anabranch_types::Holder::Anonymous,
+            turn: None,
         };
         let json: serde_json::Value = serde_json::from_slice(&encode(slice)).expect("json");
         assert_eq!(json["Records"][0]["PartitionKey"], "\"\\\n\u{1}");

@@ -35,6 +35,7 @@ pub fn context() -> RequestContext {
         deadline: Monotonic::from_secs(1),
         numbering: anabranch_api::Numbering::None,
         stream_uid: None,
+        send_window: None,
     }
 }
 
@@ -215,6 +216,7 @@ fn respond_about_records(fake: &FakeKinesis) {
             child_shards: if ended { vec![child] } else { Vec::new() },
             trimmed: None,
             holder: anabranch_types::Holder::Anonymous,
+            turn: None,
         })
     });
 }

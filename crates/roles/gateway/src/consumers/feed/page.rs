@@ -53,6 +53,20 @@ impl Page {
         Page { reply, claims }
     }
 
+    pub fn empty(next: Counter, millis_behind_latest: u64) -> Self {
+        Page::of(Vec::new(), next, millis_behind_latest)
+    }
+
+    pub fn millis_behind_latest(&self) -> u64 {
+        self.reply.millis_behind_latest
+    }
+
+    /// Its expanded size, if it has exactly one record.
+    pub fn single_record_bytes(&self) -> Option<usize> {
+        let parts = || self.claims.iter().map(|claim| &claim.page.reply.records).chain([&self.reply.records]);
+        (parts().map(Chunks::len).sum::<usize>() == 1).then(|| parts().map(Chunks::plain_bytes).sum())
+    }
+
     pub(super) fn count_served(&self) {
         for records in self.claims.iter().map(|claim| &claim.page.reply.records) {
             anabranch_cluster::metrics::read_served(records.len(), records.counted_bytes());
