@@ -1,4 +1,4 @@
-"""A reader catches up on many shards over one HTTP/2 connection, as KCL does, within the memory of the chart's pod."""
+"""A reader catches up on many shards at once, as KCL does, within the memory of the chart's pod."""
 
 import contextlib
 import importlib
@@ -22,8 +22,10 @@ from cluster import page, wait_until
 from data_commands import Commands
 from mirroring import Stream
 
-pb = importlib.import_module("anabranch.v1.consumers_pb2")
-rpc = importlib.import_module("anabranch.v1.consumers_pb2_grpc")
+consumers_pb = importlib.import_module("anabranch.v1.consumers_pb2")
+consumers_rpc = importlib.import_module("anabranch.v1.consumers_pb2_grpc")
+records_pb = importlib.import_module("anabranch.v1.records_pb2")
+records_rpc = importlib.import_module("anabranch.v1.records_pb2_grpc")
 
 SHARDS = 128
 # One for each shard is more than the request memory.
@@ -128,11 +130,17 @@ def subscriptions_that_start_one_by_one_and_wait_for_their_client_fit_in_the_mem
 
 
 @pytest.mark.parametrize(
-    ("shards", "records", "record_bytes"), [(SHARDS, 2, LARGE_BYTES), (SHARDS, 6, 200_000), (24, 1, 10_000_000)]
+    ("command", "shards", "records", "record_bytes"),
+    [
+        ("tail --from=start", SHARDS, 2, LARGE_BYTES),
+        ("tail --from=start", SHARDS, 6, 200_000),
+        ("tail --from=start", 24, 1, 10_000_000),
+        ("consume --group=app", 24, 1, 10_000_000),
+    ],
 )
-def tail_keeps_its_connection_on_a_slow_link(own_node, _slow_address, shards, records, record_bytes):
+def a_command_keeps_its_connection_on_a_slow_link(own_node, _slow_address, command, shards, records, record_bytes):
     stream, _ = _fill(own_node, records, record_bytes, shards)
-    done = Commands(f"http://{_slow_address}").run("tail", stream.name, "--from=start", f"--count={shards * records}")
+    done = Commands(f"http://{_slow_address}").run(*command.split(), stream.name, f"--count={shards * records}")
     assert (done.returncode, done.stderr) == (0, b"")
     places = [(int(line[:4]), int(line[4:8])) for line in done.stdout.splitlines()]
     expected = [(shard, number) for shard in range(shards) for number in range(records)]
@@ -144,11 +152,38 @@ def grpc_subscriptions_keep_their_connection_on_a_slow_link(own_node, _slow_addr
 
     def subscribe(shard):
         start = {"trim_horizon": {}}
-        request = pb.SubscribeToShardRequest(consumer_arn=arn, shard_id=shard["ShardId"], position=start)
-        events = rpc.ConsumersStub(channel).SubscribeToShard(request)
+        request = consumers_pb.SubscribeToShardRequest(consumer_arn=arn, shard_id=shard["ShardId"], position=start)
+        events = consumers_rpc.ConsumersStub(channel).SubscribeToShard(request)
         records = (record.data[:8] for event in events for record in event.records)
         return [next(records), next(records)]
 
     with grpc.insecure_channel(_slow_address) as channel, futures.ThreadPoolExecutor(SHARDS) as threads:
         places = list(threads.map(subscribe, stream.shards()))
     assert places == [[b"%04d%04d" % (shard, number) for number in range(2)] for shard in range(SHARDS)]
+
+
+def _iterators(stream):
+    position = {"ShardIteratorType": "TRIM_HORIZON"}
+    replies = (stream.call("get_shard_iterator", ShardId=shard["ShardId"], **position) for shard in stream.shards())
+    return [reply["ShardIterator"] for reply in replies]
+
+
+def pollers_keep_their_shared_connection_on_a_slow_link(own_node, _slow_address):
+    stream, _ = _fill(own_node, 1, LARGE_BYTES)
+
+    def poll(iterator):
+        while True:
+            try:
+                page = records_rpc.RecordsStub(channel).GetRecords(records_pb.GetRecordsRequest(shard_iterator=iterator))
+            except grpc.RpcError as error:
+                # Reads that start together can fill the account for a moment.
+                assert "memory" in error.details()
+                continue
+            if page.records:
+                return [record.data[:8] for record in page.records]
+            assert page.millis_behind_latest > 0
+            iterator = page.next_shard_iterator
+
+    with grpc.insecure_channel(_slow_address) as channel, futures.ThreadPoolExecutor(SHARDS) as threads:
+        places = list(threads.map(poll, _iterators(stream)))
+    assert places == [[b"%04d0000" % shard] for shard in range(SHARDS)]

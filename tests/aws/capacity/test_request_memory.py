@@ -216,3 +216,22 @@ def the_log_and_health_name_the_largest_holder_and_the_open_endpoints_do_not(_si
     assert "noisy" not in status + metrics
     assert re.search(r"claimed user noisy \(\d+\.\d MiB from 127\.0\.0\.1\)", _site.log_line())
     assert _site.metric(PRESSURE % "evicted") > 0
+
+
+def the_oldest_response_that_is_being_read_outlasts_the_retries_of_its_stream(_site):
+    client = _site.admin
+    iterator = _site.fill("logs", 1)
+    iterator = client.get_records(ShardIterator=iterator)["NextShardIterator"]
+    arn = client.describe_stream_summary(StreamName="logs")["StreamDescriptionSummary"]["StreamARN"]
+    client.update_max_record_size(StreamARN=arn, MaxRecordSizeInKiB=10_240)
+    client.put_record(StreamName="logs", PartitionKey="k", Data=os.urandom(10_000_000))
+
+    oldest = _site.begin_read("quiet", iterator)
+    beginning = oldest.read(1 << 20)
+
+    def has_evicted_after_another_read():
+        _site.begin_read("noisy", iterator)
+        return _site.metric(PRESSURE % "evicted") > 0
+
+    wait_until(has_evicted_after_another_read, "an eviction", WAIT_SECONDS_MAX)
+    assert len(json.loads(beginning + oldest.read())["Records"]) == 1

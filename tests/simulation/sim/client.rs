@@ -80,6 +80,7 @@ pub fn context(serving: &Serving, request: RequestId) -> RequestContext {
         deadline: serving.env.clock.monotonic() + REQUEST_DEADLINE,
         numbering: anabranch_api::Numbering::None,
         stream_uid: None,
+        send_window: None,
     }
 }
 

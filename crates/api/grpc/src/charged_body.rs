@@ -179,8 +179,10 @@ impl CallMemory {
     }
 
     /// Makes `turn` last until the next large response chunk is written.
-    pub fn send_next_in(&self, turn: Turn) {
-        self.state.lock().turn = Some(turn);
+    pub fn send_next_in(&self, turn: Option<Turn>) {
+        if turn.is_some() {
+            self.state.lock().turn = turn;
+        }
     }
 
     /// Charges a response chunk until the client has read it.

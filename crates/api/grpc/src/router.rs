@@ -246,8 +246,7 @@ impl Http2Protocol for GrpcApi {
                 // this call.
                 CallMemory::new(connection.unauthenticated_memory.clone(), connection.tasks.stopping().child_token())
             } else {
-                let memory = connection.memory.of_client(Holder::Anonymous, connection.origin.address);
-                CallMemory::new(memory, connection.close.clone())
+                CallMemory::new(connection.memory.clone(), connection.close.clone())
             };
             let result = match self.permit_for(method) {
                 Ok(permit) => {

@@ -5,9 +5,9 @@
 use crate::call::Call;
 use crate::errors::CallError;
 use anabranch_api::expired_token;
-use anabranch_runtime::{Holder, OnFailure, Pool, PoolUnit, Pools, Share};
+use anabranch_runtime::{Holder, OnFailure, Pool, PoolUnit, Pools, Share, Turn};
 use anabranch_telemetry::{keep_if_traced, trace_only_first_reads};
-use futures::stream::{self, BoxStream, StreamExt};
+use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
 use std::future::Future;
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Response, Status};
@@ -114,6 +114,19 @@ where
 {
     trace_only_first_reads();
     open(call, permit, name, run)
+}
+
+/// Passes the turn of each message to the chunk that tonic encodes from it.
+pub(crate) fn in_turns<T: Send + 'static>(
+    call: &Call,
+    messages: ResponseStream<(T, Option<Turn>)>,
+) -> ResponseStream<T> {
+    let memory = call.bytes.clone();
+    let pass_turn = move |(message, turn)| {
+        memory.send_next_in(turn);
+        message
+    };
+    messages.map_ok(pass_turn).boxed()
 }
 
 /// Yields the messages and then the status. A task that ends without a status was aborted by a drain.

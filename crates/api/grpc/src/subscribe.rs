@@ -5,12 +5,11 @@
 
 use crate::call::Call;
 use crate::errors::CallError;
-use crate::streaming::{BUFFERED_MESSAGES_MAX, ResponseStream, while_open};
+use crate::streaming::{BUFFERED_MESSAGES_MAX, while_open};
 use crate::wire;
 use anabranch_api::{SubscribeToShard, SubscribeToShardEvent, Subscription};
 use anabranch_proto::latest::{SubscribeToShardRequest, SubscribeToShardResponse};
 use anabranch_runtime::Turn;
-use futures::{StreamExt, TryStreamExt};
 use prost::Message;
 use tokio::sync::mpsc;
 use tonic::Status;
@@ -49,21 +48,6 @@ pub(crate) async fn run(
             return Ok(());
         }
     }
-}
-
-/// Passes the turn of each message to the chunk that tonic encodes from it.
-pub(crate) fn in_turns(
-    call: &Call,
-    messages: ResponseStream<(SubscribeToShardResponse, Option<Turn>)>,
-) -> ResponseStream<SubscribeToShardResponse> {
-    let memory = call.bytes.clone();
-    let pass_turn = move |(message, turn)| {
-        if let Some(turn) = turn {
-            memory.send_next_in(turn);
-        }
-        message
-    };
-    messages.map_ok(pass_turn).boxed()
 }
 
 fn message(event: SubscribeToShardEvent) -> SubscribeToShardResponse {

@@ -149,8 +149,7 @@ impl HttpServer {
             needs_signature.then(|| self.verifier.check_head_in(None, head, OWN_SIGNING_NAME, self.env.clock.wall()));
         let claim = claim.transpose().map_err(unauthenticated)?;
         let holder = connection.last_signer.holder_for(claim.as_ref().and_then(Claim::user));
-        let mut collected =
-            self.reader.of_client(holder, connection.origin.address).collect(body).await.map_err(unreadable)?;
+        let mut collected = self.reader.of_client(holder, connection).collect(body).await.map_err(unreadable)?;
         let mut caller = Principal::anonymous(connection.origin);
         if let Some(claim) = claim {
             let user = claim.user();

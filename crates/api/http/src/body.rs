@@ -3,6 +3,7 @@
 //! Memory is charged for the bytes received, not for the declared length. A client must therefore send what it wants
 //! to occupy.
 
+use crate::connection::ConnectionState;
 use crate::options::{HttpLimits, HttpTimeouts};
 use crate::sigv4::BodyHash;
 use anabranch_runtime::{Charge, Holder, MemoryBudget, ReceiveBuffer, charge_ahead};
@@ -10,7 +11,6 @@ use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::body::Body;
-use std::net::IpAddr;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -72,8 +72,8 @@ impl BodyReader {
     }
 
     /// The same reader, whose bodies count against `holder` and a client at `address`.
-    pub(crate) fn of_client(&self, holder: Holder, address: Option<IpAddr>) -> Self {
-        BodyReader { memory: self.memory.of_client(holder, address), ..*self }
+    pub(crate) fn of_client(&self, holder: Holder, connection: &ConnectionState) -> Self {
+        BodyReader { memory: connection.memory_of(&self.memory, holder), ..*self }
     }
 
     /// Reads `body` to its end. A body of one frame is not copied. Any other is usually copied once. Not cancel-safe.

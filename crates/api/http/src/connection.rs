@@ -23,7 +23,7 @@ pub(crate) use state::ConnectionState;
 use crate::protocol::ConnectionContext;
 use crate::server::HttpServer;
 use activity::{Activity, OpenRequest, Status, TrackedIo};
-use anabranch_runtime::TaskGroup;
+use anabranch_runtime::{Holder, TaskGroup};
 use batching::BatchingIo;
 use futures::FutureExt;
 use futures::future::OptionFuture;
@@ -116,7 +116,8 @@ impl HttpServer {
     fn tracked<T: AsyncRead + AsyncWrite + Unpin>(&self, io: T, state: &ConnectionState) -> (Io<T>, Activity) {
         let activity = Activity::new();
         let malformed = self.malformed_heads.of_client(state.origin.address);
-        let tracked = TrackedIo { io, activity: activity.clone(), slot: state.slot.clone(), malformed };
+        let outflow = state.outflow.clone();
+        let tracked = TrackedIo { io, activity: activity.clone(), slot: state.slot.clone(), outflow, malformed };
         (BatchingIo::new(tracked), activity)
     }
 
@@ -206,7 +207,7 @@ impl HttpServer {
         let context = ConnectionContext {
             client_name,
             origin: state.origin,
-            memory: self.options.memory.clone(),
+            memory: state.memory_of(&self.options.memory, Holder::Anonymous),
             unauthenticated_memory: self.unauthenticated_reader.memory.clone(),
             close: state.close.clone(),
             tasks: self.api_tasks(),

@@ -38,7 +38,7 @@ pub struct ConnectionContext {
     pub client_name: Option<Arc<str>>,
     /// The client's address, and whether it uses TLS.
     pub origin: Origin,
-    /// The budget for all requests and responses of the server (D16).
+    /// The server's budget for requests and responses (D16), for this connection's client before it has authenticated.
     pub memory: MemoryBudget,
     /// The separate budget for calls that need no credentials.
     pub unauthenticated_memory: MemoryBudget,

@@ -171,7 +171,7 @@ impl HttpServer {
         let user = claim.as_ref().ok().and_then(Claim::user);
         let collected = if claim.is_ok() {
             let holder = connection.last_signer.holder_for(user.clone());
-            self.reader.of_client(holder, connection.origin.address).collect(body).await
+            self.reader.of_client(holder, connection).collect(body).await
         } else {
             self.collect_unauthenticated(head, body, connection).await
         };

@@ -35,8 +35,8 @@ pub use deferred_span::DeferredSpan;
 pub use disk_space::DiskSpace;
 pub use env::Env;
 pub use memory::{
-    BATCH_BYTES_MIN, BudgetExhausted, Charge, ClientWait, ExpectedResponse, MemoryBudget, MemoryUse, ReceiveBuffer,
-    Reservation, SLOW_AFTER, SendWindow, Sender, Turn, charge_ahead, response_cost,
+    BATCH_BYTES_MIN, BudgetExhausted, Charge, ClientWait, ExpectedResponse, MemoryBudget, MemoryUse, Outflow,
+    ReceiveBuffer, Reservation, SLOW_AFTER, SendWindow, Sender, Turn, charge_ahead, response_cost,
 };
 pub use pool::{Holder, Holding, Pool, PoolReport, PoolUnit, Pools, Pressure, PressureKind, Share, leaves_room};
 pub use progress::{BUFFER_DRAIN_MAX, Progress, Stalled, TRANSFER_BYTES_PER_SECOND_MIN, transfer_time};

@@ -9,7 +9,7 @@ mod pages;
 mod receive_buffer;
 mod send_window;
 
-pub use eviction::{ClientWait, SLOW_AFTER};
+pub use eviction::{ClientWait, Outflow, SLOW_AFTER};
 pub use pages::{BATCH_BYTES_MIN, ExpectedResponse, response_cost};
 pub use receive_buffer::ReceiveBuffer;
 pub use send_window::{Reservation, SendWindow, Sender, Turn};
@@ -49,6 +49,8 @@ pub struct MemoryBudget {
     address: Option<IpAddr>,
     /// The user whose request now counts against a stream or a consumer.
     reader: Option<Arc<str>>,
+    /// That of the client's connection.
+    outflow: Option<Outflow>,
 }
 
 #[derive(Debug)]
@@ -96,7 +98,7 @@ impl MemoryBudget {
             transfers: Mutex::default(),
             next_position: AtomicU64::new(0),
         };
-        MemoryBudget { shared: Arc::new(shared), holder: Holder::Node, address: None, reader: None }
+        MemoryBudget { shared: Arc::new(shared), holder: Holder::Node, address: None, reader: None, outflow: None }
     }
 
     /// A practically unlimited budget, for components used on their own.
@@ -108,13 +110,19 @@ impl MemoryBudget {
     #[must_use]
     pub fn of(&self, holder: Holder) -> Self {
         let reader = if let Holder::User(user) = &self.holder { Some(user) } else { self.reader.as_ref() };
-        MemoryBudget { reader: reader.cloned(), ..self.of_client(holder, self.address) }
+        MemoryBudget { reader: reader.cloned(), outflow: self.outflow.clone(), ..self.of_client(holder, self.address) }
     }
 
     /// The same budget, for `holder` and a client at `address`.
     #[must_use]
     pub fn of_client(&self, holder: Holder, address: Option<IpAddr>) -> Self {
-        MemoryBudget { shared: Arc::clone(&self.shared), holder, address, reader: None }
+        MemoryBudget { shared: Arc::clone(&self.shared), holder, address, reader: None, outflow: None }
+    }
+
+    /// The same budget and client, whose responses leave through `outflow`.
+    #[must_use]
+    pub fn through(self, outflow: Outflow) -> Self {
+        MemoryBudget { outflow: Some(outflow), ..self }
     }
 
     /// Creates an empty charge that can grow.

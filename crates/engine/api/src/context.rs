@@ -98,7 +98,7 @@ pub struct RequestContext {
     pub numbering: Numbering,
     /// The stream that a Produce call is bound to. Another stream of its name is then not found.
     pub stream_uid: Option<StreamUid>,
-    /// That of the client's connection. Only subscriptions and Follow use it.
+    /// That of the client's connection. Only the reads of a shard use it.
     pub send_window: Option<SendWindow>,
 }
 

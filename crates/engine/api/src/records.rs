@@ -63,7 +63,7 @@ pub struct GetRecordsOutput<R = Vec<Record>> {
     pub trimmed: Option<TrimGap>,
     /// The account for the memory of the response.
     pub holder: Holder,
-    /// Set for a large record of Follow. Keep it until the connection has written the record.
+    /// Set for a large record. Keep it until the connection has written the record.
     pub turn: Option<Turn>,
 }
 

@@ -10,7 +10,7 @@ mod spacing;
 mod subscribe_to_shard;
 mod subscription;
 
-pub(crate) use call_reader::CallReader;
+pub(crate) use call_reader::{CallReader, poll_in_turn};
 pub(crate) use feed::Feeds;
 pub(crate) use list_stream_consumers::list_stream_consumers;
 pub(crate) use register_stream_consumer::register_stream_consumer;

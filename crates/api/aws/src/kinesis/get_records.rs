@@ -8,6 +8,7 @@ use super::{Call, Output, dry_run};
 use crate::encoding::Encoding;
 use crate::model::Fields;
 use anabranch_api::{ApiError, DryRun, GetRecords, ShardIterator};
+use anabranch_runtime::Turn;
 use bytes::Bytes;
 use std::time::Duration;
 
@@ -17,13 +18,14 @@ pub(super) async fn serve(call: Call<'_>, fields: Fields) -> Result<Output, ApiE
             .await
             .map(Output::Buffered);
     }
-    let slice = call.service.get_records(call.context, read(fields)?).await?;
+    let mut slice = call.service.get_records(call.context, read(fields)?).await?;
     let holder = slice.holder.clone();
+    let turn = slice.turn.take();
     let response = match call.encoding {
         Encoding::Json => json::encode(slice),
         Encoding::Cbor => cbor::encode(slice),
     };
-    Ok(Output::Page(Bytes::from(response), holder))
+    Ok(Output::Page(Turn::hold(turn, Bytes::from(response)), holder))
 }
 
 fn read(mut fields: Fields) -> Result<GetRecords, ApiError> {

@@ -6,7 +6,10 @@ use crate::streaming::{self, BUFFERED_MESSAGES_MAX, StreamResult, while_open};
 use crate::wire::{self, groups};
 use anabranch_api::{self as api, ApiError, ErrorCode, GroupEvents, GroupUpdate, WorkerId};
 use anabranch_proto::latest::*;
+use anabranch_runtime::Turn;
+use anabranch_types::limits::RECORD_BYTES_DEFAULT;
 use futures::StreamExt;
+use futures::future::OptionFuture;
 use prost::Message;
 use tokio::sync::mpsc;
 use tonic::{Request, Status};
@@ -33,27 +36,41 @@ async fn send_events(
     group: Option<GroupRef>,
     reports_start: bool,
     mut events: GroupEvents,
-    messages: mpsc::Sender<ConsumeResponse>,
+    messages: mpsc::Sender<(ConsumeResponse, Option<Turn>)>,
 ) -> Result<(), Status> {
     while let Some(Some(event)) = while_open(&call, &messages, events.next()).await? {
         let event = event.map_err(|error| CallError::from(error).to_status())?;
         if let api::GroupEvent::Records { holder, .. } = &event {
             call.bytes.set_holder(holder.clone());
         }
-        let plain_bytes = match &event {
-            api::GroupEvent::Records { records: api::ReadRecords::Packed { chunks, .. }, .. } => chunks.plain_bytes(),
-            _ => 0,
-        };
+        let (count, plain_bytes) = measure(&event);
         let message = groups::event_out(&group, event, reports_start, call.accepts_compressed);
         let message = message.map_err(|error| error.to_status())?;
         let held_bytes = message.encoded_len().max(plain_bytes);
-        let _wait = call.bytes.wait_for_client(held_bytes.saturating_mul(1 + BUFFERED_MESSAGES_MAX));
-        let sent = async { messages.send(message).await.is_ok() };
+        // A batch cannot shrink below one record, and a buffer of the largest ones would fill the group's account.
+        let (turn, written) = (count == 1 && held_bytes as u64 > RECORD_BYTES_DEFAULT).then(Turn::of_own_call).unzip();
+
+        let sent = async {
+            let wait = call.bytes.wait_for_client(held_bytes.saturating_mul(1 + BUFFERED_MESSAGES_MAX));
+            let is_sent = messages.send((message, turn)).await.is_ok();
+            drop(wait);
+            OptionFuture::from(written).await;
+            is_sent
+        };
         if while_open(&call, &messages, sent).await? != Some(true) {
             break;
         }
     }
     Ok(())
+}
+
+/// The number of records in `event`, and their expanded size if they are packed.
+fn measure(event: &api::GroupEvent) -> (usize, usize) {
+    let api::GroupEvent::Records { records, .. } = event else { return (0, 0) };
+    match records {
+        api::ReadRecords::Packed { chunks, .. } => (chunks.len(), chunks.plain_bytes()),
+        api::ReadRecords::Unpacked(records) => (records.len(), 0),
+    }
 }
 
 async fn join(call: &Call, request: ConsumeRequest) -> Result<GroupEvents, CallError> {
@@ -73,7 +90,7 @@ pub(super) async fn consume(call: &Call, request: Request<ConsumeRequest>) -> St
     let events = join(call, request).await.map_err(|error| error.to_status())?;
     call.bytes.release_all();
     let run = |messages| send_events(call.clone(), group, reports_start, events, messages);
-    Ok(streaming::open_reader(call, permit, "grpc_consume", run))
+    Ok(streaming::open_reader(call, permit, "grpc_consume", run).map(|messages| streaming::in_turns(call, messages)))
 }
 
 pub(super) async fn checkpoint(call: &Call, request: CheckpointRequest) -> Result<CheckpointResponse, CallError> {

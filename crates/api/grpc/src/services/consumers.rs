@@ -70,5 +70,5 @@ pub(super) async fn subscribe_to_shard(
     call.bytes.release_all();
     let run = |messages| subscribe::run(call.clone(), subscription, messages);
     Ok(streaming::open_reader(call, permit, "grpc_subscription", run)
-        .map(|messages| subscribe::in_turns(call, messages)))
+        .map(|messages| streaming::in_turns(call, messages)))
 }

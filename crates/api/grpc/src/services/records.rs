@@ -89,6 +89,7 @@ pub(super) async fn get_records(call: &Call, request: GetRecordsRequest) -> Resu
     let input = GetRecords { iterator, limit, stream_arn: None, bytes_max: Some(bytes_max), wait_max: Duration::ZERO };
     let page = call.service.get_chunks(&call.context(), input).await?;
     call.bytes.set_holder(page.holder);
+    call.bytes.send_next_in(page.turn);
     let (records, packed) = wire::records_out(page.records, call.accepts_compressed)?;
     Ok(GetRecordsResponse {
         records,

@@ -6,7 +6,7 @@
 use super::MalformedHeads;
 use super::slots::Slot;
 use crate::options::HttpTimeouts;
-use anabranch_runtime::TRANSFER_BYTES_PER_SECOND_MIN;
+use anabranch_runtime::{Outflow, TRANSFER_BYTES_PER_SECOND_MIN};
 use anabranch_types::limits::SUBSCRIPTION_DURATION;
 use parking_lot::Mutex;
 use std::pin::Pin;
@@ -201,11 +201,12 @@ impl Drop for OpenRequest {
     }
 }
 
-/// A byte stream that reports its reads and writes to an [`Activity`], and its reads to a [`Slot`].
+/// A byte stream that reports its reads and writes to an [`Activity`], its reads to a [`Slot`] and its writes to an [`Outflow`].
 pub(super) struct TrackedIo<T> {
     pub(super) io: T,
     pub(super) activity: Activity,
     pub(super) slot: Slot,
+    pub(super) outflow: Outflow,
     pub(super) malformed: MalformedHeads,
 }
 
@@ -219,6 +220,7 @@ impl<T> TrackedIo<T> {
         };
         let Poll::Ready(Ok(bytes)) = *result else { return };
         self.activity.bytes_written(bytes);
+        self.outflow.wrote(bytes);
         if multiplexed.is_none() {
             self.malformed.inspect(&first[..bytes.min(first.len())]);
         }

@@ -3,7 +3,7 @@
 use super::last_signer::LastSigner;
 use super::slots::Slot;
 use anabranch_api::{Origin, Principal};
-use anabranch_runtime::{Holder, SendWindow};
+use anabranch_runtime::{Holder, MemoryBudget, Outflow, SendWindow};
 use tokio_util::sync::CancellationToken;
 
 /// Where a connection comes from and how to close it. Clones share the slot and the token.
@@ -17,12 +17,18 @@ pub(crate) struct ConnectionState {
     pub(crate) slot: Slot,
     pub(crate) last_signer: LastSigner,
     pub(crate) send_window: SendWindow,
+    pub(crate) outflow: Outflow,
 }
 
 impl ConnectionState {
     /// Whether the client is known to be on this host.
     pub(crate) fn is_loopback(&self) -> bool {
         self.origin.address.is_some_and(|address| address.is_loopback())
+    }
+
+    /// `memory`, for `holder` and this connection's client.
+    pub(crate) fn memory_of(&self, memory: &MemoryBudget, holder: Holder) -> MemoryBudget {
+        memory.of_client(holder, self.origin.address).through(self.outflow.clone())
     }
 
     /// Records a request of `caller`. The connection counts against its first caller.

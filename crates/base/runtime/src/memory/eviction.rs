@@ -2,6 +2,7 @@
 
 use super::{MemoryBudget, RESERVE_DIVISOR};
 use crate::pool::{Accounts, Holding, PressureKind};
+use crate::progress::{BUFFER_DRAIN_MAX, TRANSFER_BYTES_PER_SECOND_MIN};
 use anabranch_types::Holder;
 use parking_lot::Mutex;
 use std::cmp::Reverse;
@@ -23,6 +24,44 @@ pub(super) const GROWING_WITHIN: Duration = Duration::from_secs(5);
 /// An account's oldest requests that are still arriving are reclaimed last, up to the budget divided by this. Otherwise
 /// each of many slow uploads would be cancelled shortly before its end, by the retries of the others.
 const SPARED_DIVISOR: usize = 4;
+/// The oldest responses that are moving yield only to another account, up to the budget divided by this. Otherwise the
+/// readers of many shards on one slow link would cancel each other's responses, and none would arrive. The rest of
+/// their account stays evictable for its other readers.
+const MOVING_DIVISOR: usize = 2;
+
+/// Shows whether a connection's client is reading at the minimum rate. Clones share it.
+#[derive(Debug, Clone)]
+pub struct Outflow {
+    moving_until: Arc<Mutex<Instant>>,
+}
+
+impl Default for Outflow {
+    fn default() -> Self {
+        Outflow { moving_until: Arc::new(Mutex::new(Instant::now())) }
+    }
+}
+
+impl Outflow {
+    /// Credits the time that `bytes` take at that rate, because a socket accepts its bytes in bursts.
+    pub fn wrote(&self, bytes: usize) {
+        let now = Instant::now();
+        let earned = Duration::from_secs(bytes as u64) / TRANSFER_BYTES_PER_SECOND_MIN;
+        let mut moving_until = self.moving_until.lock();
+        *moving_until = (now.max(*moving_until) + earned).min(now + BUFFER_DRAIN_MAX);
+    }
+
+    fn is_moving(&self, now: Instant) -> bool {
+        now < *self.moving_until.lock()
+    }
+}
+
+/// The bytes of the oldest transfers that an eviction still skips.
+struct Spared {
+    /// Of requests that are still arriving.
+    growing: usize,
+    /// Of responses whose connections are moving.
+    moving: usize,
+}
 
 /// The transfers that wait on their clients. Those of one holder are in order of age.
 pub(super) type Transfers = BTreeMap<(Holder, u64), Transfer>;
@@ -34,6 +73,7 @@ pub(super) struct Transfer {
     cancel: CancellationToken,
     reader: Option<Arc<str>>,
     address: Option<IpAddr>,
+    outflow: Option<Outflow>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -50,7 +90,8 @@ impl MemoryBudget {
         let size = Arc::new(Mutex::new(TransferSize { bytes, grown_at: None }));
         let reader = self.reader.clone();
         let address = self.address;
-        let transfer = Transfer { since: Instant::now(), size: Arc::clone(&size), cancel, reader, address };
+        let outflow = self.outflow.clone();
+        let transfer = Transfer { since: Instant::now(), size: Arc::clone(&size), cancel, reader, address, outflow };
         self.shared.transfers.lock().insert((self.holder.clone(), position), transfer);
         ClientWait { budget: self.clone(), position, size }
     }
@@ -85,10 +126,12 @@ impl MemoryBudget {
             return;
         }
         let mut eviction = Eviction::begin(self, STALLED_AFTER);
+        // One quota for all accounts, so that slow readers of many streams cannot keep the reserve.
+        let mut spared = Spared { growing: usize::MAX, moving: self.shared.pool.capacity() / MOVING_DIVISOR };
         for holder in eviction.largest_first(0) {
             // What unverified bodies hold is no reason to evict verified work.
             let excused = |accounts: &Accounts| if holder.is_claimed() { 0 } else { accounts.claimed() };
-            eviction.evict(&holder, usize::MAX, |accounts| accounts.free() + excused(accounts) >= reserve);
+            eviction.evict(&holder, &mut spared, |accounts| accounts.free() + excused(accounts) >= reserve);
         }
     }
 
@@ -98,14 +141,15 @@ impl MemoryBudget {
     pub(super) fn reclaim(&self, own: usize, more: usize) -> bool {
         let holder = &self.holder;
         let is_enough = |accounts: &Accounts| accounts.allows(holder, own, more);
-        let spared_bytes = self.shared.pool.capacity() / SPARED_DIVISOR;
+        let capacity = self.shared.pool.capacity();
 
         let mut eviction = Eviction::begin(self, SLOW_AFTER);
         let held_min = if *holder == Holder::Node { 0 } else { eviction.accounts.held_by(holder).saturating_sub(own) };
         let victims = eviction.largest_first(held_min);
         for victim in victims.iter().filter(|victim| victim.is_claimed() || !holder.is_claimed()) {
-            eviction.evict(victim, spared_bytes, is_enough);
-            eviction.evict(victim, 0, is_enough);
+            let moving = if victim == holder { capacity / MOVING_DIVISOR } else { 0 };
+            eviction.evict(victim, &mut Spared { growing: capacity / SPARED_DIVISOR, moving }, is_enough);
+            eviction.evict(victim, &mut Spared { growing: 0, moving }, is_enough);
         }
         is_enough(&eviction.accounts)
     }
@@ -133,10 +177,12 @@ impl<'a> Eviction<'a> {
         holdings.into_iter().map(|holding| holding.holder).collect()
     }
 
-    /// Cancels the oldest transfers of `holder` until it `is_enough`. It skips growing ones up to `spared_bytes`.
-    fn evict(&mut self, holder: &Holder, mut spared_bytes: usize, is_enough: impl Fn(&Accounts) -> bool) {
+    /// Cancels the oldest transfers of `holder` until it `is_enough`.
+    fn evict(&mut self, holder: &Holder, spared: &mut Spared, is_enough: impl Fn(&Accounts) -> bool) {
         let shared = &self.budget.shared;
         let mut transfers = shared.transfers.lock();
+        // The other accounts also hold requests, about which a connection's writes say nothing.
+        let is_read = matches!(holder, Holder::Stream(_) | Holder::Consumer(..));
         let mut evicted = Vec::new();
         for (key, transfer) in transfers.range((holder.clone(), 0)..=(holder.clone(), u64::MAX)) {
             if self.now < transfer.since + self.age_min || is_enough(&self.accounts) {
@@ -146,8 +192,13 @@ impl<'a> Eviction<'a> {
             // Growth in the first moments shows nothing, because a stalled request has that too.
             let is_growing =
                 grown_at.is_some_and(|at| transfer.since + SLOW_AFTER <= at && self.now < at + GROWING_WITHIN);
-            if is_growing && bytes <= spared_bytes {
-                spared_bytes -= bytes;
+            if is_growing && bytes <= spared.growing {
+                spared.growing -= bytes;
+                continue;
+            }
+            let is_moving = is_read && transfer.outflow.as_ref().is_some_and(|outflow| outflow.is_moving(self.now));
+            if is_moving && bytes <= spared.moving {
+                spared.moving -= bytes;
                 continue;
             }
 

@@ -120,7 +120,7 @@ impl Sender {
         reservation.resize(bytes);
 
         let sent = self.sent.insert(CancellationToken::new()).clone();
-        Some(Turn { _held: Arc::new((reservation, sent.drop_guard())) })
+        Some(Turn { _held: Arc::new((Some(reservation), sent.drop_guard())) })
     }
 
     /// Lets the next read begin without a turn, because it may wait long or return little.
@@ -203,10 +203,16 @@ impl Drop for Reservation {
 /// The right to send one large record. It ends when its last clone is dropped.
 #[derive(Debug, Clone)]
 pub struct Turn {
-    _held: Arc<(Reservation, DropGuard)>,
+    _held: Arc<(Option<Reservation>, DropGuard)>,
 }
 
 impl Turn {
+    /// A turn outside any window, for a call that sends all its shards in order. The future completes at its end.
+    pub fn of_own_call() -> (Turn, impl Future<Output = ()>) {
+        let sent = CancellationToken::new();
+        (Turn { _held: Arc::new((None, sent.clone().drop_guard())) }, sent.cancelled_owned())
+    }
+
     /// Makes `turn` last until the connection has written `bytes`, which end the record's message.
     pub fn hold(turn: Option<Turn>, bytes: Bytes) -> Bytes {
         match turn {

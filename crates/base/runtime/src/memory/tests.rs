@@ -332,3 +332,54 @@ async fn the_oldest_growing_requests_are_reclaimed_last() {
         }
     }
 }
+
+/// Fills a stream's account with responses of one MiB, each on a connection of its own.
+fn responses(account: &MemoryBudget) -> (Vec<Stalled>, Vec<Outflow>) {
+    let respond = || {
+        let outflow = Outflow::default();
+        let charge = account.clone().through(outflow.clone()).charge(MIB).ok()?;
+        Some((Stalled::new(charge), outflow))
+    };
+    std::iter::from_fn(respond).unzip()
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_reads_of_an_account_spare_its_oldest_moving_responses_and_evict_the_rest() {
+    let account = stream(&MemoryBudget::new(DEFAULT_BYTES), 1);
+    let (responses, outflows) = responses(&account);
+    tokio::time::advance(SLOW_AFTER).await;
+    // The first client is frozen.
+    outflows[1..].iter().for_each(|outflow| outflow.wrote(64 << 10));
+
+    assert!(account.charge(70 * MIB).is_err());
+    assert_eq!(Stalled::evicted(&responses[..1]), 1);
+    assert_eq!(Stalled::evicted(&responses[1..49]), 0);
+    assert_eq!(Stalled::evicted(&responses[49..]), responses.len() - 49);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_response_below_the_minimum_rate_is_not_spared_and_none_is_spared_by_another_account() {
+    for (bytes_per_second, reader, is_spared) in [(16 << 10, 1, true), (8 << 10, 1, false), (MIB, 2, false)] {
+        let budget = MemoryBudget::new(DEFAULT_BYTES);
+        let (responses, outflows) = responses(&stream(&budget, 1));
+        for _ in 0..10 {
+            outflows.iter().for_each(|outflow| outflow.wrote(bytes_per_second));
+            tokio::time::advance(Duration::from_millis(999)).await;
+        }
+        assert!(stream(&budget, reader).charge(30 * MIB).is_err());
+        assert_eq!(Stalled::evicted(&responses[..1]) == 0, is_spared, "{bytes_per_second} bytes per second");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_reserve_spares_moving_responses_up_to_half_of_the_budget_for_all_accounts() {
+    let budget = MemoryBudget::new(DEFAULT_BYTES);
+    let (first, first_outflows) = responses(&stream(&budget, 1));
+    let (second, second_outflows) = responses(&stream(&budget, 2));
+    tokio::time::advance(STALLED_AFTER).await;
+    first_outflows.iter().chain(&second_outflows).for_each(|outflow| outflow.wrote(64 << 10));
+
+    budget.restore_reserve();
+    assert_eq!((Stalled::evicted(&first[..48]), Stalled::evicted(&second)), (0, 0));
+    assert_eq!(budget.free_bytes() + Stalled::evicted(&first) * MIB, DEFAULT_BYTES / 8);
+}

@@ -1,14 +1,15 @@
-//! The reads of a subscription or a Follow call, whose large records take turns on the client's connection.
+//! The reads of a client's calls, whose large records take turns on its connection.
 
 use super::feed::Page;
 use super::shard_reader::ShardReader;
 use crate::gateway::Gateway;
 use crate::shard_calls::WAIT_MIN;
-use anabranch_cluster::{Cause, NodeError, ReadRequest};
+use anabranch_cluster::{Attempt, Cause, NodeError, ReadRequest};
 use anabranch_runtime::{BATCH_BYTES_MIN, SendWindow, Sender, Turn};
 use anabranch_types::Monotonic;
 use tokio::time::timeout;
 
+/// The reads of a subscription or a Follow call.
 #[derive(Default)]
 pub(crate) struct CallReader {
     reader: ShardReader,
@@ -50,8 +51,7 @@ impl CallReader {
         })?;
         self.millis_behind_latest = page.millis_behind_latest();
 
-        // A page of several records is within its batch limit, which has made room for it.
-        let Some(bytes) = page.single_record_bytes().filter(|bytes| *bytes as u64 > BATCH_BYTES_MIN) else {
+        let Some(bytes) = large_record_bytes(&page) else {
             sender.expect_nothing();
             return Ok((page, None));
         };
@@ -61,4 +61,40 @@ impl CallReader {
         }
         Ok((page, Some(turn)))
     }
+}
+
+/// Serves the read of a GetRecords call. Keep the turn until the page is written.
+///
+/// The page is empty and reports a lag if the call's turn has not come in half of its time.
+///
+/// # Errors
+/// Those of [`anabranch_cluster::StorageNode::read`].
+pub(crate) async fn poll_in_turn(
+    gateway: &Gateway,
+    window: Option<&SendWindow>,
+    request: ReadRequest,
+    waits_until: Monotonic,
+    deadline: Monotonic,
+) -> Result<(Page, Option<Turn>), NodeError> {
+    let page = Page::from(gateway.read_until(request, waits_until, deadline).await?);
+    let Some((window, bytes)) = window.zip(large_record_bytes(&page)) else { return Ok((page, None)) };
+    let mut sender = window.sender(gateway.options.memory.of(request.holder()));
+    if let Some(turn) = sender.admit(bytes, None) {
+        return Ok((page, Some(turn)));
+    }
+
+    let postponed = Page::empty(request.from, page.millis_behind_latest().max(1));
+    drop(page);
+    let Ok(reservation) = timeout(gateway.time_left(deadline) / 2, sender.wait()).await else {
+        return Ok((postponed, None));
+    };
+    // A retry, because the dropped page may have used up the shard's limit.
+    let again = ReadRequest { records_max: 1, attempt: Attempt::Retry, ..request };
+    let page = Page::from(Box::pin(gateway.read_until(again, waits_until, deadline)).await?);
+    Ok((page, sender.admit(bytes, reservation)))
+}
+
+/// `None` for a page that needs no turn. One of several records is within its limit, which shrinks in a shortage.
+fn large_record_bytes(page: &Page) -> Option<usize> {
+    page.single_record_bytes().filter(|bytes| *bytes as u64 > BATCH_BYTES_MIN)
 }

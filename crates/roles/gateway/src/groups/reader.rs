@@ -12,7 +12,7 @@ use anabranch_api::{
     ApiError, Checkpoint, ErrorCode, GroupEvent, IteratorStart, LeaseId, ReadRecords, RequestContext, TrimGap,
 };
 use anabranch_catalog::{Shard, StreamMap};
-use anabranch_cluster::{Attempt, ClusterView, NodeError, ReadRequest, ShardKey, SubscriptionRead};
+use anabranch_cluster::{Attempt, Cause, ClusterView, NodeError, ReadRequest, ShardKey, SubscriptionRead};
 use anabranch_lease::Position;
 use anabranch_types::{Counter, Holder, MapVersion, RequestId, Timestamp};
 use futures::SinkExt;
@@ -22,7 +22,7 @@ use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use tokio::sync::SemaphorePermit;
+use tokio::sync::{AcquireError, SemaphorePermit};
 
 /// How long a read waits at the tip.
 const READ_WAIT: Duration = Duration::from_secs(5);
@@ -46,6 +46,8 @@ pub(super) struct Reader {
     pub lease: LeaseId,
     pub position: Position,
     pub reads: ShardReader,
+    /// Set by a failed read. Readers that start together would otherwise all retry at once, and evict their connection.
+    pub lacked_memory: bool,
     /// The number of records in the last read, if it reached the batch size.
     pub full_batch: Option<usize>,
     /// The reader ends after its current read once the session drops this token. Cancelling instead would reset one peer
@@ -128,13 +130,17 @@ impl Reader {
         }
     }
 
-    /// Reads ahead, and waits for a turn. If memory gets short meanwhile, it frees the batch and repeats the read once
-    /// it has the turn. After a trim it discards the batch and returns `None`.
+    /// Reads ahead, and waits for a turn. If memory is or gets short, it waits without a batch and reads once it has the
+    /// turn. After a trim it discards the batch and returns `None`.
     async fn read_in_turn<'s>(
         &mut self,
         shared: &'s Shared,
         not_before: Timestamp,
     ) -> Result<Option<(GroupEvent, Option<SemaphorePermit<'s>>)>, ApiError> {
+        if std::mem::take(&mut self.lacked_memory) {
+            return self.read_after(shared.turns.acquire(), not_before).await;
+        }
+
         let env = &shared.gateway.env;
         let start = self.position;
         let shard = self.lease.shard;
@@ -156,9 +162,18 @@ impl Reader {
             }
         }
 
-        // Memory is short, so wait without the batch.
         drop(event);
         self.position = start;
+        self.read_after(waiting, not_before).await
+    }
+
+    /// Reads once `waiting` has got the turn.
+    async fn read_after<'s>(
+        &mut self,
+        waiting: impl Future<Output = Result<SemaphorePermit<'s>, AcquireError>>,
+        not_before: Timestamp,
+    ) -> Result<Option<(GroupEvent, Option<SemaphorePermit<'s>>)>, ApiError> {
+        let env = self.shared.gateway.env.clone();
         let mut turn = waiting.await.ok();
         if self.is_wanted.strong_count() == 0 {
             return Ok(None);
@@ -214,6 +229,7 @@ impl Reader {
                 return Err(ApiError::new(ErrorCode::InternalFailure, error.to_string()));
             }
             Err(error) => {
+                self.lacked_memory = matches!(error, NodeError::Unavailable(Cause::NoMemory));
                 let pause =
                     if let NodeError::Throttled { retry_after, .. } = error { retry_after } else { RETRY_PAUSE };
                 gateway.env.sleep(pause).await;

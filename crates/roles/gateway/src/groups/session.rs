@@ -218,6 +218,7 @@ impl Session {
                     position: lease.position,
                     reads: Default::default(),
                     full_batch: None,
+                    lacked_memory: false,
                     is_wanted,
                 };
                 spawn(&self.shared.gateway, reader.run(self.sender.clone()));

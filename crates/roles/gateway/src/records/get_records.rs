@@ -6,7 +6,7 @@
 use super::get_shard_iterator::known_shard;
 use super::parking;
 use super::resume;
-use crate::consumers::CallReader;
+use crate::consumers::{CallReader, poll_in_turn};
 use crate::encryption;
 use crate::gateway::{Gateway, token_keys};
 use crate::monitoring::record_read;
@@ -120,13 +120,12 @@ async fn read_shard(
 
     let timeout = gateway.options.read_timeout;
     let deadline = gateway.deadline(context, timeout.saturating_add(request.wait_max));
-    match caller {
-        Caller::Follow(reader) => {
-            let (page, turn) = reader.read(gateway, context.send_window.as_ref(), read, deadline).await?;
-            Ok((page.into_reply(), turn))
-        }
-        Caller::Aws | Caller::Grpc => Ok((gateway.read_until(read, deadline.minus(timeout), deadline).await?, None)),
-    }
+    let window = context.send_window.as_ref();
+    let (page, turn) = match caller {
+        Caller::Follow(reader) => reader.read(gateway, window, read, deadline).await?,
+        Caller::Aws | Caller::Grpc => poll_in_turn(gateway, window, read, deadline.minus(timeout), deadline).await?,
+    };
+    Ok((page.into_reply(), turn))
 }
 
 /// Whether readers should see the shard as ended. A shard is sealed before its children open, and until then it reads
