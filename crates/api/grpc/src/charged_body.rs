@@ -178,7 +178,7 @@ impl CallMemory {
         self.budget().wait_for_client(bytes, self.evict.clone())
     }
 
-    /// Makes `turn` last until the next large response chunk is written.
+    /// Makes `turn` last until the next response chunk is written.
     pub fn send_next_in(&self, turn: Option<Turn>) {
         if turn.is_some() {
             self.state.lock().turn = turn;
@@ -187,10 +187,11 @@ impl CallMemory {
 
     /// Charges a response chunk until the client has read it.
     pub fn outgoing(&self, part: Bytes) -> Result<Bytes, BudgetExhausted> {
+        // A large record may have compressed to a small chunk, whose turn must end too.
+        let turn = self.state.lock().turn.take();
         if part.len() <= SMALL_PART_BYTES {
             return Ok(part);
         }
-        let turn = self.state.lock().turn.take();
         Ok(Turn::hold(turn, self.budget().charge(part.len())?.hold_for_client(part, self.evict.clone())))
     }
 
@@ -268,6 +269,7 @@ pub(crate) fn no_memory() -> Status {
 mod tests {
     use super::*;
     use anabranch_runtime::SLOW_AFTER;
+    use futures::FutureExt;
 
     fn call(memory: &MemoryBudget) -> (CallMemory, CancellationToken) {
         let connection = CancellationToken::new();
@@ -347,5 +349,19 @@ mod tests {
         assert!(bytes.outgoing(Bytes::from_static(b"small")).is_ok());
         drop(part);
         assert_eq!(memory.free_bytes(), 10_000);
+    }
+
+    #[test]
+    fn a_turn_ends_with_the_next_chunk_of_any_size() {
+        for bytes in [1, SMALL_PART_BYTES + 1] {
+            let memory = CallMemory::new(MemoryBudget::unbounded(), CancellationToken::new());
+            let (turn, written) = Turn::of_own_call();
+            let mut written = std::pin::pin!(written);
+            memory.send_next_in(Some(turn));
+            let chunk = memory.outgoing(vec![0; bytes].into());
+            assert_eq!(written.as_mut().now_or_never().is_none(), bytes > SMALL_PART_BYTES);
+            drop(chunk);
+            assert!(written.now_or_never().is_some());
+        }
     }
 }

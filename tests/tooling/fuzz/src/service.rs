@@ -104,6 +104,7 @@ pub fn context() -> RequestContext {
         deadline: Monotonic::MAX,
         numbering: anabranch_api::Numbering::None,
         stream_uid: None,
+        send_window: None,
     }
 }
 
@@ -298,6 +299,7 @@ impl Script {
             child_shards: many(input, child),
             trimmed: None,
             holder: anabranch_types::Holder::Anonymous,
+            turn: None,
         });
         if let Ok(output) = &result {
             *self.last_output.lock() = ApiOutput::Records(output.clone());

@@ -76,6 +76,7 @@ pub fn requests(bytes: &[u8]) {
         deadline: Monotonic::MAX,
         numbering: anabranch_api::Numbering::None,
         stream_uid: None,
+        send_window: None,
     };
     let (body, memory) = (Bytes::copy_from_slice(input.rest()), MemoryBudget::new(256 << 20));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
