@@ -6,6 +6,7 @@ import signal
 import socket
 import ssl
 import subprocess
+from concurrent import futures
 from contextlib import contextmanager
 from urllib import parse
 
@@ -15,7 +16,8 @@ import h2.connection
 import h2.events
 import httpx
 import pytest
-from botocore.exceptions import ClientError
+import reading
+from botocore.exceptions import ClientError, ConnectionClosedError
 from node import binary
 
 SHARD = "shardId-000000000000"
@@ -202,3 +204,27 @@ def a_key_id_with_a_newline_cannot_forge_a_log_line(start_node, capfd):
     node.stop()
     lines = [line for line in capfd.readouterr().err.splitlines() if "ERROR forged" in line]
     assert lines and all(r"k\nERROR forged" in line for line in lines), lines
+
+
+def _relay_and_cut(listener, api, response_bytes):
+    """Relays one request, and closes its connection normally after the start of the response."""
+    address = parse.urlsplit(api)
+    listener.settimeout(clients.CALL_SECONDS_MAX)
+    near, _ = listener.accept()
+    with near, socket.create_connection((address.hostname, address.port), clients.CALL_SECONDS_MAX) as far:
+        while not (piece := near.recv(1 << 16)).endswith(b"}"):
+            assert piece
+            far.sendall(piece)
+        far.sendall(piece)
+        with far.makefile("rb") as response:
+            near.sendall(response.read(response_bytes))
+
+
+def boto3_does_not_take_a_response_that_was_cut_for_a_success(node, client, stream):
+    shard = client.put_record(StreamName=stream, PartitionKey="k", Data=bytes(100_000))["ShardId"]
+    iterator = reading.iterator(client, stream, shard)
+    with socket.create_server(("127.0.0.1", 0)) as listener, futures.ThreadPoolExecutor() as threads:
+        relay = threads.submit(_relay_and_cut, listener, node.api, 50_000)
+        with pytest.raises(ConnectionClosedError):
+            clients.kinesis(f"http://127.0.0.1:{listener.getsockname()[1]}").get_records(ShardIterator=iterator)
+        relay.result()

@@ -56,6 +56,8 @@ struct State {
     data_stream: Option<StreamName>,
     /// That of the message that is being encoded.
     turn: Option<Turn>,
+    /// The account that the records of its responses were read for.
+    records_holder: Option<Holder>,
 }
 
 fn cost(bytes: usize) -> usize {
@@ -75,6 +77,7 @@ impl CallMemory {
             is_writing: false,
             data_stream: None,
             turn: None,
+            records_holder: None,
         }));
         CallMemory { state, evict }
     }
@@ -82,6 +85,7 @@ impl CallMemory {
     /// Charges the call to `holder` from now on: first to its user, and then to the stream whose records it returns.
     pub fn set_holder(&self, holder: Holder) {
         let mut state = self.state.lock();
+        state.records_holder = matches!(holder, Holder::Stream(_) | Holder::Consumer(..)).then(|| holder.clone());
         state.elements.transfer(holder.clone());
         state.charge.transfer(holder);
     }
@@ -192,7 +196,17 @@ impl CallMemory {
         if part.len() <= SMALL_PART_BYTES {
             return Ok(part);
         }
-        Ok(Turn::hold(turn, self.budget().charge(part.len())?.hold_for_client(part, self.evict.clone())))
+        Ok(Turn::hold(turn, self.charge_chunk(part.len())?.hold_for_client(part, self.evict.clone())))
+    }
+
+    /// A chunk of records replaces their larger charge, which has just ended. Another read may have taken that room in the
+    /// account since, so only the whole budget limits such a chunk.
+    fn charge_chunk(&self, bytes: usize) -> Result<Charge, BudgetExhausted> {
+        let budget = self.budget();
+        let Some(holder) = self.state.lock().records_holder.clone() else { return budget.charge(bytes) };
+        let mut charge = budget.of(Holder::Node).charge(bytes)?;
+        charge.transfer(holder);
+        Ok(charge)
     }
 
     /// Like [`CallMemory::outgoing`], for a chunk that the client must receive. It takes over the charge of a
@@ -363,5 +377,17 @@ mod tests {
             drop(chunk);
             assert!(written.now_or_never().is_some());
         }
+    }
+
+    #[test]
+    fn records_that_were_read_are_sent_although_their_account_has_filled() {
+        let holder = Holder::Stream(anabranch_types::StreamUid(1));
+        let budget = MemoryBudget::new(100_000);
+        let _other_reads = budget.of(holder.clone()).charge(75_000).expect("it fits");
+        let memory = CallMemory::new(budget.clone(), CancellationToken::new());
+        memory.set_holder(holder);
+        let chunk = memory.outgoing(vec![0; 20_000].into());
+        assert!(chunk.is_ok() && budget.free_bytes() == 5_000);
+        assert!(memory.outgoing(vec![0; 20_000].into()).is_err());
     }
 }

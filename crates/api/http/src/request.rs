@@ -6,7 +6,7 @@ use crate::body::{self, BodyError, Collected};
 use crate::connection::ConnectionState;
 use crate::gzip::{GzipError, gunzip, is_gzip};
 use crate::metrics;
-use crate::response::{NO_MEMORY, ResponseBody, SMALL_RESPONSE_BYTES};
+use crate::response::{NO_MEMORY, ResponseBody, SMALL_RESPONSE_BYTES, needs_chunks};
 use crate::server::HttpServer;
 use crate::service::{Call, OperationInfo, RETRY_AFTER, Rejection, Reply, Service, transfer_grace};
 use crate::sigv4::{BodyHash, Claim, Signer};
@@ -19,7 +19,7 @@ use anabranch_telemetry::fields::SPAN_KIND;
 use anabranch_telemetry::{continue_trace, keep_if_traced, record_response};
 use anabranch_types::{Region, RequestId};
 use bytes::Bytes;
-use http::header::{CONNECTION, DATE, EXPECT, ORIGIN};
+use http::header::{CONNECTION, CONTENT_LENGTH, DATE, EXPECT, ORIGIN, TRANSFER_ENCODING};
 use http::request::Parts;
 use http::{HeaderValue, Method, Response, StatusCode, Version};
 use http_body_util::Either;
@@ -138,12 +138,17 @@ impl HttpServer {
         debug!(code = reply.code, body_bytes, elapsed_us = elapsed.as_micros() as u64, "request completed");
 
         let is_body_consumed = self.discard_rest(exchange, body, progress).await;
+        let is_chunked = matches!(&reply.body, Either::Left(bytes) if needs_chunks(head, bytes.len()));
         let mut response = Response::new(match reply.body {
             Either::Left(bytes) => self.hold_if_unauthenticated(bytes, head, connection).await,
             Either::Right(stream) => Either::Right(stream),
         });
         *response.status_mut() = reply.status;
         *response.headers_mut() = reply.headers;
+        if is_chunked {
+            response.headers_mut().remove(CONTENT_LENGTH);
+            response.headers_mut().insert(TRANSFER_ENCODING, HeaderValue::from_static("chunked"));
+        }
         if head.version < Version::HTTP_2 && !is_body_consumed {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }

@@ -3,8 +3,9 @@
 use crate::pieces::Pieces;
 use bytes::Bytes;
 use futures::stream::BoxStream;
-use http::header::{CONTENT_LENGTH, CONTENT_TYPE};
-use http::{HeaderValue, Response, StatusCode};
+use http::header::{CONTENT_LENGTH, CONTENT_TYPE, USER_AGENT};
+use http::request::Parts;
+use http::{HeaderValue, Response, StatusCode, Version};
 use http_body_util::{Either, Full, StreamBody};
 use hyper::body::Frame;
 use std::convert::Infallible;
@@ -35,4 +36,14 @@ pub(crate) fn buffered(status: StatusCode, content_type: &'static str, body: Byt
 
 pub(crate) fn full_body(bytes: Bytes) -> ResponseBody {
     Either::Left(Either::Left(Full::new(bytes)))
+}
+
+/// Whether a response of `bytes` needs chunked encoding, so that its client notices if the connection ends before it.
+///
+/// botocore does not check a body against `Content-Length`. It returns a cut response as a success without fields, which
+/// a reader takes for the end of its shard. A small response is written whole or not at all.
+pub(crate) fn needs_chunks(request: &Parts, bytes: usize) -> bool {
+    let is_botocore = |agent: &str| agent.contains("Botocore/") || agent.starts_with("aws-cli/");
+    let agent = || request.headers.get(USER_AGENT).and_then(|agent| agent.to_str().ok());
+    bytes > SMALL_RESPONSE_BYTES && request.version == Version::HTTP_11 && agent().is_some_and(is_botocore)
 }
