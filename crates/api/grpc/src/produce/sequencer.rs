@@ -204,7 +204,9 @@ impl Sequencer {
         for (record, error, pause) in again.into_iter().rev() {
             let queue = self.queue(record.route);
             queue.paused_until = queue.paused_until.max(now + pause);
-            queue.records_max = tallies.get(&queue.range.start()).map_or(RETRY_RECORDS_MAX, Tally::retry_records);
+            // An outage says nothing about the shard's limit.
+            let tally = tallies.get(&queue.range.start()).filter(|_| error.code != ErrorCode::ServiceUnavailable);
+            queue.records_max = tally.map_or(RETRY_RECORDS_MAX, Tally::retry_records);
             queue.last_error = Some(error);
             queue.records.push_front(record);
         }
