@@ -1,7 +1,7 @@
 # From the sources, at the root of the repository:
-#   docker build --file deploy/Dockerfile --tag anabranch:0.7.0 .
+#   docker build --file deploy/Dockerfile --tag anabranch:0.8.0 .
 # From a binary DIR/anabranch, such as the unpacked archive of `cargo xtask dist`:
-#   docker build --file deploy/Dockerfile --tag anabranch:0.7.0 --build-arg BINARY=prebuilt DIR
+#   docker build --file deploy/Dockerfile --tag anabranch:0.8.0 --build-arg BINARY=prebuilt DIR
 
 # Compiles the binary.
 ARG BUILD_IMAGE=rust:1.95-bookworm
@@ -56,7 +56,7 @@ FROM scratch AS runtime
 COPY --from=files /out/ /
 LABEL org.opencontainers.image.title="Anabranch" \
     org.opencontainers.image.description="Kinesis-compatible stream broker" \
-    org.opencontainers.image.version="0.7.0" \
+    org.opencontainers.image.version="0.8.0" \
     org.opencontainers.image.licenses="Apache-2.0"
 ENV PATH=/usr/local/bin
 USER 65532:65532

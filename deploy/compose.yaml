@@ -14,7 +14,7 @@ x-environment: &environment
   AWS_SECRET_ACCESS_KEY: *secret-key
 
 x-node: &node
-  image: ${IMAGE:-anabranch:0.7.0}
+  image: ${IMAGE:-anabranch:0.8.0}
   # No image is published: build it first.
   pull_policy: never
   environment: *environment

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Programs rely on these values. Never change one.
-func TestTheDefaultsOfVersion0_6Stay(t *testing.T) {
+// Programs rely on these values. A change needs a required action in the changelog.
+func TestTheReleasedDefaultsStay(t *testing.T) {
 	for _, name := range []string{"ANABRANCH_ENDPOINT", "AWS_REGION", "AWS_DEFAULT_REGION"} {
 		t.Setenv(name, "")
 	}
@@ -16,6 +16,8 @@ func TestTheDefaultsOfVersion0_6Stay(t *testing.T) {
 	equal(t, worker.Client.Endpoints, []string{"http://127.0.0.1:4567"})
 	equal(t, worker.Client.Region, "us-east-1")
 	equal(t, worker.Client.Logger, slog.Default())
+	equal(t, worker.MaxCallTime, 300*time.Second)
+	equal(t, worker.MaxWait, 0)
 	request := worker.request()
 	equal(t, request.MaxRecords, 500)
 	equal(t, request.LeaseTime, nil)

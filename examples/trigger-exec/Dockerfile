@@ -1,6 +1,6 @@
-# The handler and the binary in one image. deploy/Dockerfile builds anabranch:0.7.0.
+# The handler and the binary in one image. deploy/Dockerfile builds anabranch:0.8.0.
 FROM python:3.13-slim
-COPY --from=anabranch:0.7.0 /usr/local/bin/anabranch /usr/local/bin/
+COPY --from=anabranch:0.8.0 /usr/local/bin/anabranch /usr/local/bin/
 WORKDIR /var/task
 COPY requirements.txt .
 RUN pip install --no-cache-dir --requirement requirements.txt

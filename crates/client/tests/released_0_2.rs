@@ -1,6 +1,6 @@
 //! The public items of release 0.2.0, listed from its rustdoc output. The test is that this file compiles.
 //!
-//! Never edit it. If it stops compiling, so do released programs: undo that change, and add a new item instead.
+//! If it stops compiling, so do released programs. Edit it only for a break that the changelog's required actions list.
 //! Items with `#[doc(hidden)]` are not part of the stable API.
 
 #![allow(dead_code, deprecated, reason = "the items are only compiled, and deprecated ones must stay")]

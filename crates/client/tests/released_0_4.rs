@@ -1,6 +1,6 @@
 //! The public items that release 0.4.0 added. The test is that this file compiles.
 //!
-//! Never edit it. If it stops compiling, so do released programs: undo that change, and add a new item instead.
+//! If it stops compiling, so do released programs. Edit it only for a break that the changelog's required actions list.
 
 use anabranch_client::TierVerified;
 

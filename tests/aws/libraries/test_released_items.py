@@ -1,6 +1,7 @@
 """The libraries keep their released names, signatures, fields and defaults.
 
-`released/` lists them for each release. Never edit a list. To add one, run this in the checkout of the release:
+`released/` lists them for each release. Edit a list only for a break that the changelog's required actions have.
+To add one, run this in the checkout of the release:
 
     python tests/aws/libraries/test_released_items.py 0.7
 

@@ -45,6 +45,7 @@ const CONFIGURATION_KEYS: &Keys = &[
     (22, "tier", "location endpoint region access_key secret_key instance_credentials grace_seconds"),
     (22, "tier", "local_retention_seconds"),
     (27, "cluster", "connection_lifetime_seconds"),
+    (29, "", "kcl_event_interval_ms"),
     (29, "encryption", "compress"),
 ];
 

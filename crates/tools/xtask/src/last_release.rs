@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 
 /// Names the binary for the tests. Without it, a test runs `cargo xtask build --last-release`.
 pub const VARIABLE: &str = "ANABRANCH_TEST_RELEASE_BIN";
-/// Version 0.6.0.
-const COMMIT: &str = "97346dc35ce9149ba5bcf3462e105b25052819e9";
+/// Version 0.7.0.
+const COMMIT: &str = "6388744ce9a47f5ce9a8f28352965461e58a6b6a";
 
 /// Returns the path of the cached binary, after building it if necessary.
 ///
