@@ -5,7 +5,8 @@ import "time"
 // The handler's speed is unknown at first.
 const firstBatchRecords = 25
 
-// batchSize is how many records a call may get. It should end within the lease time, because a handover waits no longer.
+// batchSize is how many records a call may get. It should end within the lease time, because a handover and a stop
+// wait for it.
 type batchSize struct {
 	records, recordsMax int
 	maxCallTime         time.Duration

@@ -22,22 +22,31 @@ import (
 
 // Client specifies where to connect, and as whom. It holds no connection. An empty field comes from its variable.
 type Client struct {
-	Endpoints []string // Default: ANABRANCH_ENDPOINT, or http://127.0.0.1:4567.
+	// Endpoints default to ANABRANCH_ENDPOINT, or else to http://127.0.0.1:4567. That is an error if another variable
+	// names a cluster or a profile.
+	Endpoints []string
 	// Credentials runs before each call, and should cache its result. Default: AWS_ACCESS_KEY_ID and so on.
 	Credentials   func(context.Context) (Credentials, error)
 	Region        string       // Default: AWS_REGION, AWS_DEFAULT_REGION, or us-east-1.
 	CAFile        string       // Default: ANABRANCH_CA_FILE, AWS_CA_BUNDLE, or the system's authorities.
 	TLS           *tls.Config  // Replaces CAFile, for example to add a client certificate.
 	TLSServerName string       // The name to verify. Default: ANABRANCH_TLS_SERVER_NAME, or the endpoint's host.
-	AlwaysSign    bool         // Needed behind a proxy that terminates TLS.
 	Logger        *slog.Logger // Default: slog.Default().
+	// BasicCredentials sends the secret key itself over TLS, instead of a signature. A wrong clock needs that, and so
+	// does a proxy that rewrites the authority.
+	BasicCredentials bool
 	// DialOptions apply to every connection, after the library's own. Use them to add instrumentation.
 	DialOptions []grpc.DialOption
 
 	firstTrust *tls.Config
 }
 
-var endpointPattern = regexp.MustCompile(`^(https?://)?([\w.-]+|\[[\w:.]+\])(:\d{1,5})?/?$`)
+const defaultEndpoint = "http://127.0.0.1:4567"
+
+var (
+	endpointPattern  = regexp.MustCompile(`^(https?://)?([\w.-]+|\[[\w:.]+\])(:\d{1,5})?/?$`)
+	defaultSpellings = regexp.MustCompile(`(?i)^http://(127\.0\.0\.1|localhost|\[::1\]):4567/*$`)
+)
 
 // Dial opens a connection for the generated stubs, to the first endpoint that responds. Close it after use.
 //
@@ -72,7 +81,13 @@ func (c *Client) resolve() (err error) {
 	c.Region = cmp.Or(c.Region, variable("AWS_REGION"), variable("AWS_DEFAULT_REGION"), "us-east-1")
 	c.CAFile = cmp.Or(c.CAFile, variable("ANABRANCH_CA_FILE"), variable("AWS_CA_BUNDLE"))
 	c.TLSServerName = cmp.Or(c.TLSServerName, variable("ANABRANCH_TLS_SERVER_NAME"))
-	listed := cmp.Or(strings.Join(c.Endpoints, ","), variable("ANABRANCH_ENDPOINT"), "http://127.0.0.1:4567")
+	listed := cmp.Or(strings.Join(c.Endpoints, ","), variable("ANABRANCH_ENDPOINT"))
+	if listed == "" {
+		if err := checkDefaultEndpoint(); err != nil {
+			return err
+		}
+		listed = defaultEndpoint
+	}
 	c.Endpoints = regexp.MustCompile(`\s*,[\s,]*`).Split(strings.Trim(listed, padding+","), -1)
 	for _, endpoint := range c.Endpoints {
 		if !endpointPattern.MatchString(endpoint) {
@@ -88,6 +103,25 @@ func (c *Client) resolve() (err error) {
 		_, err = c.keys(context.Background())
 	}
 	return err
+}
+
+// checkDefaultEndpoint fails if a variable shows that the program is meant for a different cluster.
+func checkDefaultEndpoint() error {
+	const remedy = "set ANABRANCH_ENDPOINT, or the Endpoints of the Client"
+	if profile := variable("ANABRANCH_PROFILE"); profile != "" {
+		const layout = "the library reads no profiles, and would use %s despite ANABRANCH_PROFILE=%s: %s"
+		return fmt.Errorf(layout, defaultEndpoint, profile, remedy)
+	}
+
+	name := "AWS_ENDPOINT_URL_KINESIS"
+	if variable(name) == "" {
+		name = "AWS_ENDPOINT_URL"
+	}
+	isIgnored := strings.EqualFold(variable("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"), "true")
+	if url := variable(name); url != "" && !isIgnored && !defaultSpellings.MatchString(url) {
+		return fmt.Errorf("the library would use %s despite %s=%s: %s", defaultEndpoint, name, url, remedy)
+	}
+	return nil
 }
 
 func trust(path string) (*tls.Config, error) {
@@ -109,7 +143,7 @@ func (c *Client) open(endpoint string) (*grpc.ClientConn, error) {
 		current, _ := trust(c.CAFile)
 		config := cmp.Or(c.TLS, current, c.firstTrust, &tls.Config{})
 		target = parts[2] + cmp.Or(parts[3], ":443")
-		auth = authenticator{client: c, host: cmp.Or(config.ServerName, c.TLSServerName, target), signs: c.AlwaysSign}
+		auth = authenticator{client: c, host: cmp.Or(config.ServerName, c.TLSServerName, target), signs: !c.BasicCredentials}
 		transport = credentials.NewTLS(config)
 	}
 	options := []grpc.DialOption{

@@ -6,15 +6,18 @@ import (
 	"time"
 )
 
+var endpointVariables = []string{"ANABRANCH_ENDPOINT", "ANABRANCH_PROFILE", "AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_KINESIS"}
+
 // Programs rely on these values. A change needs a required action in the changelog.
 func TestTheReleasedDefaultsStay(t *testing.T) {
-	for _, name := range []string{"ANABRANCH_ENDPOINT", "AWS_REGION", "AWS_DEFAULT_REGION"} {
+	for _, name := range append(endpointVariables, "AWS_REGION", "AWS_DEFAULT_REGION") {
 		t.Setenv(name, "")
 	}
 	var worker Worker
 	equal(t, worker.resolve(), nil)
 	equal(t, worker.Client.Endpoints, []string{"http://127.0.0.1:4567"})
 	equal(t, worker.Client.Region, "us-east-1")
+	equal(t, worker.Client.BasicCredentials, false)
 	equal(t, worker.Client.Logger, slog.Default())
 	equal(t, worker.MaxCallTime, 300*time.Second)
 	equal(t, worker.MaxWait, 0)

@@ -14,17 +14,18 @@ const listingsMax = 6
 
 // deliver leaves a failure of the application's code in handlerErr.
 func (m *membership) deliver(ctx context.Context, l *lease, next work) error {
+	m.puts.isDelivering.Store(true)
+	defer m.puts.isDelivering.Store(false)
 	switch {
 	case next.gap != nil:
 		isHeld, err := m.enter(ctx, l)
 		if isHeld {
 			if m.handlerErr = m.reportGap(*next.gap); m.handlerErr == nil {
-				m.exit(l, next.end)
+				m.exit(l, next.end, nil)
 			}
 		}
 		return err
 	case len(next.records) == 0:
-		// This is safe: the handler skips records only if their lease has ended, or if the call is given up.
 		return m.release(ctx, l, pb.Release_RELEASE_FINISH)
 	case m.takesBatches:
 		_, err := m.call(ctx, l, next.records, next.end)
@@ -53,9 +54,7 @@ func (m *membership) call(ctx context.Context, l *lease, batch []Record, end *pb
 	// The caller may compare the error, so the numbers go to the log. That also covers a panic.
 	defer func() {
 		if !hasSucceeded && (ctx.Err() == nil || !errors.Is(m.handlerErr, context.Canceled)) {
-			skip := fmt.Sprintf("anabranch consumer skip %s %s --force --through %s", m.Stream, m.Group, end.SequenceNumber)
-			m.Client.Logger.Error("the handler failed; to skip all records of this call, run `"+skip+"`",
-				"shard", l.Lease.ShardId, "first", first, "last", end.SequenceNumber)
+			m.logFailure("the handler", origin{l.Lease.ShardId, first, end.SequenceNumber})
 		}
 	}()
 	if m.handlerErr = m.handler(batch); m.handlerErr != nil {
@@ -63,10 +62,17 @@ func (m *membership) call(ctx context.Context, l *lease, batch []Record, end *pb
 	}
 	hasSucceeded = true
 
-	if took, hasLapsed := m.exit(l, end); m.takesBatches {
+	puts := m.puts.endCall(l.Lease.ShardId, first, end.SequenceNumber)
+	if took, hasLapsed := m.exit(l, end, puts); m.takesBatches {
 		m.batchSize.learn(len(batch), took, m.leaseTime, hasLapsed)
 	}
 	return true, nil
+}
+
+func (m *membership) logFailure(subject string, at origin) {
+	skip := fmt.Sprintf("anabranch consumer skip %s %s --force --through %s", m.Stream, m.Group, at.last)
+	m.Client.Logger.Error(subject+" failed; to skip all records of this call, run `"+skip+"`",
+		"shard", at.shardID, "first", at.first, "last", at.last)
 }
 
 func (r *Record) position() *pb.RecordPosition {

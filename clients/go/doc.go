@@ -16,8 +16,8 @@
 //	Put         while the buffer is full               the record is not queued
 //	Wait        until its record has a result          the record is still sent
 //	Flush       until all earlier records have one     they are still sent
-//	Close       as Flush                               they fail, and some may be stored
-//	Run         until its context ends, or a failure   it checkpoints, leaves the group and returns nil
+//	Close       as Flush                               only at its deadline: they fail, and some may be stored
+//	Run         until its context ends, or a failure   it waits for the handler's puts, checkpoints and leaves
 //
 // # Errors
 //

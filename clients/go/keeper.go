@@ -14,20 +14,8 @@ import (
 
 const closeTime = 10 * time.Second
 
-type lease struct {
-	*pb.ConsumeResponse_Granted
-	hashKeys *pb.HashKeyRange
-	saving   sync.Mutex // The server rejects a checkpoint that a later one has overtaken.
-
-	// The keeper's mutex guards the rest.
-	confirmedAt                      time.Time // The grant confirms nothing, because it may have waited in a buffer.
-	processed, saved                 *pb.RecordPosition
-	release                          pb.Release
-	isInHandler, isOverrun, hasEnded bool
-}
-
-// keeper checkpoints and renews a worker's leases, on a connection that carries no records. Only progress, a heartbeat
-// or a call within its limit causes a renewal. A worker whose handler hangs therefore loses its shards to the others.
+// keeper checkpoints and renews a worker's leases, on a connection that carries no records. Only progress, a heartbeat,
+// a call within its limit or a wait for puts causes a renewal. A worker whose handler hangs therefore loses its shards.
 type keeper struct {
 	control     controlLink
 	wake        chan struct{}
@@ -39,6 +27,7 @@ type keeper struct {
 	leaseTime     time.Duration
 	renewedAt     time.Time
 	isRenewalDue  bool
+	awaitsPuts    bool
 	busyTime      time.Duration
 	callStartedAt time.Time // Set while the application's code runs.
 }
@@ -80,13 +69,14 @@ func (k *keeper) retry(ctx context.Context, attempt func(context.Context) error)
 	}
 }
 
-// enter lets the handler start with at least two thirds of the lease time left. It returns false if the lease has ended.
+// enter lets the handler start with at least two thirds of the lease time left. It returns false if the lease has ended,
+// or is revoked.
 func (k *keeper) enter(ctx context.Context, l *lease) (bool, error) {
 	for ctx.Err() == nil {
 		k.mutex.Lock()
-		hasEnded := l.hasEnded
+		isOver := l.hasEnded || l.release != pb.Release_RELEASE_UNSPECIFIED
 		isConfirmed := age(l.confirmedAt) < min(k.leaseTime/3, 5*time.Second)
-		if l.isInHandler = !hasEnded && l.release == pb.Release_RELEASE_UNSPECIFIED && isConfirmed; l.isInHandler {
+		if l.isInHandler = !isOver && isConfirmed; l.isInHandler {
 			k.callStartedAt = time.Now()
 		}
 		k.mutex.Unlock()
@@ -94,7 +84,7 @@ func (k *keeper) enter(ctx context.Context, l *lease) (bool, error) {
 			return true, nil
 		}
 		startedAt := time.Now()
-		if err := k.retry(ctx, func(ctx context.Context) error { return k.checkpoint(ctx, l, true) }); err != nil || hasEnded {
+		if err := k.retry(ctx, func(ctx context.Context) error { return k.checkpoint(ctx, l, !isOver) }); err != nil || isOver {
 			return false, err
 		}
 		// With many shards these round trips add up. A busy worker confirms all its leases at once instead.
@@ -104,7 +94,7 @@ func (k *keeper) enter(ctx context.Context, l *lease) (bool, error) {
 }
 
 // exit returns the time of the call, and whether the lease may have ended during it.
-func (k *keeper) exit(l *lease, processed *pb.RecordPosition) (took time.Duration, hasLapsed bool) {
+func (k *keeper) exit(l *lease, end *pb.RecordPosition, puts *handlerCall) (took time.Duration, hasLapsed bool) {
 	k.mutex.Lock()
 	defer k.mutex.Unlock()
 	k.checkOverrun(l)
@@ -112,7 +102,7 @@ func (k *keeper) exit(l *lease, processed *pb.RecordPosition) (took time.Duratio
 	hasLapsed = l.isOverrun
 	k.callStartedAt = time.Time{}
 	k.busyTime += took
-	l.processed = processed
+	l.process(end, puts)
 	l.isInHandler = false
 	l.isOverrun = false
 	return took, hasLapsed
@@ -120,13 +110,15 @@ func (k *keeper) exit(l *lease, processed *pb.RecordPosition) (took time.Duratio
 
 // checkOverrun warns once if the running call may overlap the shard's next owner.
 func (k *keeper) checkOverrun(l *lease) {
-	if !l.isInHandler || l.isOverrun || age(l.confirmedAt) <= k.leaseTime {
+	// The limit of a handover ends a lease although it is confirmed.
+	isRevoked := l.release != pb.Release_RELEASE_UNSPECIFIED
+	if !l.isInHandler || l.isOverrun || (age(l.confirmedAt) <= k.leaseTime && !(l.hasEnded && isRevoked)) {
 		return
 	}
 	l.isOverrun = true
 	remedy := "set MaxCallTime or LeaseTime above the slowest call"
-	if l.release != pb.Release_RELEASE_UNSPECIFIED {
-		remedy = "a handover waits only for LeaseTime, so set that above the slowest call"
+	if isRevoked {
+		remedy += "; a handover waits for at most 300 s, or LeaseTime if that is longer"
 	}
 	const cause = "the handler has outlasted its lease, so the next owner may process the same records: "
 	k.control.client.Logger.Warn(cause+remedy, "shard", l.Lease.ShardId)
@@ -138,8 +130,9 @@ func (k *keeper) checkpoint(ctx context.Context, l *lease, isForced bool) error 
 	defer l.saving.Unlock()
 	k.mutex.Lock()
 	defer k.mutex.Unlock()
+	l.advance()
 	request := &pb.CheckpointRequest{Lease: l.Lease, Position: l.processed}
-	releases := !l.isInHandler && l.release != pb.Release_RELEASE_UNSPECIFIED
+	releases := l.isReleasing() && len(l.held) == 0
 	if releases {
 		request.Release = l.release
 	}
@@ -158,9 +151,10 @@ func (k *keeper) checkpoint(ctx context.Context, l *lease, isForced bool) error 
 		return err
 	case releases:
 		l.hasEnded = true
-	case response.Revoked:
-		l.release = max(l.release, pb.Release_RELEASE_HAND_OVER)
 	default:
+		if response.Revoked {
+			l.release = max(l.release, pb.Release_RELEASE_HAND_OVER)
+		}
 		l.confirmedAt = sentAt
 		k.renewedAt = sentAt
 	}
@@ -169,10 +163,39 @@ func (k *keeper) checkpoint(ctx context.Context, l *lease, isForced bool) error 
 }
 
 func (k *keeper) lose(l *lease) {
-	if !l.hasEnded && l.processed != l.saved {
+	if !l.hasEnded && (len(l.held) > 0 || l.processed != l.saved) {
 		k.control.client.Logger.Warn("lost a lease: its records since the last checkpoint may repeat", "shard", l.Lease.ShardId)
 	}
 	l.hasEnded = true
+}
+
+// hurryPuts sends the puts that hold a checkpoint at once, and returns whether it can still advance.
+func (k *keeper) hurryPuts(l *lease) bool {
+	var producers []*Producer
+	k.locked(func() { producers = l.awaitedProducers() })
+	for _, p := range producers {
+		p.mutex.Lock()
+		p.endLinger()
+		p.mutex.Unlock()
+	}
+	return len(producers) > 0
+}
+
+// awaitPuts renews the leases until no checkpoint waits for a put. The producers' retry time limits that.
+func (k *keeper) awaitPuts(ctx context.Context) error {
+	k.locked(func() { k.awaitsPuts = true })
+	defer k.locked(func() { k.awaitsPuts = false })
+	for checks := 0; ctx.Err() == nil; checks++ {
+		isWaiting := false
+		for _, l := range k.leases {
+			isWaiting = k.hurryPuts(l) || isWaiting
+		}
+		if !isWaiting {
+			return nil
+		}
+		pause(ctx, checks)
+	}
+	return ctx.Err()
 }
 
 // dropLeases stores all progress first.
@@ -217,13 +240,20 @@ func (k *keeper) run(ctx context.Context) {
 		renewedTime := k.maxCallTime - k.leaseTime
 		isInLongCall := renewedTime > 0 && exceeds(k.callStartedAt, interval/2) && !exceeds(k.callStartedAt, renewedTime+interval)
 		// The events of a busy worker wait behind records, so only a checkpoint reveals a revoked lease in time.
-		isBusy := isInLongCall || k.busyTime > interval/2
+		isBusy := isInLongCall || k.awaitsPuts || k.busyTime > interval/2
 		k.busyTime = 0
 		hasLease := false
 		for _, l := range k.leases {
 			k.checkOverrun(l)
 			hasLease = hasLease || !l.hasEnded
-			calls.Go(func() { _ = k.checkpoint(ctx, l, isBusy) })
+			// Only a checkpoint extends a handover that waits for puts.
+			isReleasing := l.isReleasing()
+			calls.Go(func() {
+				if isReleasing {
+					k.hurryPuts(l)
+				}
+				_ = k.checkpoint(ctx, l, isBusy || isReleasing)
+			})
 		}
 		if member := k.member; k.isRenewalDue || (isInLongCall && !hasLease) {
 			calls.Go(func() { k.renew(ctx, member) })

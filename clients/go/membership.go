@@ -1,6 +1,7 @@
 package anabranch
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -25,6 +26,7 @@ type membership struct {
 	request         *pb.ConsumeRequest
 	handler         func([]Record) error
 	handlerErr      error // Kept apart, so that it is never taken for a failure of the connection.
+	puts            handlerPuts
 	takesBatches    bool
 	batchSize       batchSize
 	expiryCheckedAt time.Time
@@ -70,6 +72,9 @@ func (m *membership) stayJoined(ctx context.Context) error {
 // consume returns nil only if the application's code has failed.
 func (m *membership) consume(ctx context.Context, conn *grpc.ClientConn) error {
 	// A new membership continues at the checkpoints.
+	if err := m.awaitPuts(ctx); err != nil {
+		return err
+	}
 	if err := m.retry(ctx, m.dropLeases); err != nil {
 		return err
 	}
@@ -156,7 +161,9 @@ func (m *membership) accept(ctx context.Context, next event, waiting *backlog) e
 }
 
 func (m *membership) release(ctx context.Context, l *lease, how pb.Release) error {
-	m.locked(func() { l.release = how })
+	// The handler skips the records of a revoked lease, so its handover must not become a finish.
+	m.locked(func() { l.release = cmp.Or(l.release, how) })
+	m.hurryPuts(l)
 	return m.retry(ctx, func(ctx context.Context) error { return m.checkpoint(ctx, l, true) })
 }
 

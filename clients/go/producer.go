@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
@@ -49,6 +50,9 @@ type Result struct {
 	putAt, sentAt time.Time
 	unknownSince  time.Time // When it was first sent with an unknown outcome.
 	failingSince  time.Time
+	caller        context.Context // That of its Put, until done is closed.
+	call          *handlerCall    // The call of a worker's handler that has put it.
+	isTaken       atomic.Bool     // Whether Wait or a flush has returned its failure.
 }
 
 // Wait blocks until the record is durable on a majority of its replicas, and returns its location.
@@ -58,6 +62,12 @@ type Result struct {
 func (r *Result) Wait(ctx context.Context) (Stored, error) {
 	select {
 	case <-r.done:
+		if r.err != nil {
+			r.isTaken.Store(true)
+			if r.call != nil {
+				r.call.takeFailure(r)
+			}
+		}
 		return r.stored, r.err
 	case <-ctx.Done():
 		return Stored{}, ctx.Err()
@@ -117,7 +127,8 @@ func NewProducer(stream string, options ProducerOptions) (*Producer, error) {
 }
 
 // Put queues a copy of a record, and returns before it is sent. [Result.Wait] or [Producer.Flush] shows whether it was
-// stored. A record that fails does not stop later ones, even those with its key.
+// stored. A record that fails does not stop later ones, even those with its key. With the context of a
+// worker's handler, the record holds the worker's checkpoint until it is stored. See [Worker.Run].
 //
 // It blocks while BufferBytes are in use, until earlier records have their results. That is how a throttled or
 // unavailable stream slows its producer. The context limits only that wait. If it ends, the error wraps the context's,
@@ -140,6 +151,7 @@ func (p *Producer) PutEntry(ctx context.Context, entry *pb.PutEntry) (*Result, e
 		return nil, fmt.Errorf("the keys of the record %.256q must be UTF-8", entry.PartitionKey)
 	}
 
+	handlerPuts := handlerPutsOf(ctx)
 	p.mutex.Lock()
 	defer p.mutex.Unlock()
 	err := p.hurry(ctx, func() bool { return p.bytes < p.options.BufferBytes || p.isClosed })
@@ -156,7 +168,8 @@ func (p *Producer) PutEntry(ctx context.Context, entry *pb.PutEntry) (*Result, e
 	}
 
 	record := &pb.ProduceRecord{Number: p.nextNumber, Entry: entry}
-	result := &Result{done: make(chan struct{}), record: record, size: size, putAt: time.Now()}
+	result := &Result{done: make(chan struct{}), record: record, size: size, putAt: time.Now(), caller: ctx}
+	result.call = handlerPuts.note(p)
 	p.nextNumber++
 	p.bytes += size + recordOverheadBytes
 	p.pending[record.Number] = result
@@ -171,23 +184,15 @@ func (p *Producer) PutEntry(ctx context.Context, entry *pb.PutEntry) (*Result, e
 // outage, that lasts until they time out, after about RetryTimeout. If the context ends first, the error wraps the
 // context's. The records are still sent then, and the next Flush reports their failures.
 //
-// It returns the first failure since the last flush, or else that of a record that it has waited for. If goroutines
-// share the producer, another one's Flush can take an earlier failure, so only [Result.Wait] is exact for them.
-func (p *Producer) Flush(ctx context.Context) error {
-	p.mutex.Lock()
-	defer p.mutex.Unlock()
-	flush := p.flushes.begin(p.nextNumber)
-	defer delete(p.flushes.waiting, flush)
-	if err := p.hurry(ctx, func() bool { return p.settledBelow >= flush.end }); err != nil {
-		return err
-	}
-	return p.flushes.report(flush)
-}
+// It returns the first failure since the last flush, or else that of a record that it has waited for. Even if other
+// goroutines flush too, it returns the failure of a record that was put with this very context.
+func (p *Producer) Flush(ctx context.Context) error { return p.flush(ctx, p.flushes.report) }
 
-// Close rejects further puts, blocks and fails as [Producer.Flush] does, and disconnects.
+// Close rejects further puts, blocks as [Producer.Flush] does, and disconnects. It fails if any record has failed whose
+// error the program has not seen, and for each failure since the last flush.
 //
-// If the context ends first, the records without a result fail with the code Closed, although those in flight may be
-// stored. So do not pass a context that a signal has already cancelled.
+// It ignores the context's cancellation, so a service can pass the context that its signal has cancelled. At the
+// context's deadline, the records without a result fail with the code Closed, although those in flight may be stored.
 func (p *Producer) Close(ctx context.Context) error {
 	p.mutex.Lock()
 	p.isClosed = true
@@ -195,7 +200,30 @@ func (p *Producer) Close(ctx context.Context) error {
 	defer p.log.write()
 	defer p.running.Wait()
 	defer p.cancel()
-	return p.Flush(ctx)
+
+	lasting := context.WithoutCancel(ctx)
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		lasting, cancel = context.WithDeadline(lasting, deadline)
+		defer cancel()
+	}
+	return p.flush(lasting, p.flushes.reportLast)
+}
+
+func (p *Producer) flush(ctx context.Context, report func(context.Context, *flush) error) error {
+	handlerPuts := handlerPutsOf(ctx)
+	p.mutex.Lock()
+	defer p.mutex.Unlock()
+	flush := p.flushes.begin(p.nextNumber)
+	defer delete(p.flushes.waiting, flush)
+	if err := p.hurry(ctx, func() bool { return p.settledBelow >= flush.end }); err != nil {
+		return err
+	}
+	err := report(ctx, flush)
+	if err != nil {
+		handlerPuts.takeFailures(p)
+	}
+	return err
 }
 
 func (p *Producer) probe(ctx context.Context, last *rejection) {
@@ -218,12 +246,16 @@ func (p *Producer) hurry(ctx context.Context, isReady func() bool) error {
 	if isReady() {
 		return nil
 	}
-	p.urgentBelow = p.nextNumber
-	p.changed.Broadcast()
+	p.endLinger()
 	if !p.wait(ctx, isReady) {
 		return fmt.Errorf("%d records have no result: %w", len(p.pending), ctx.Err())
 	}
 	return nil
+}
+
+func (p *Producer) endLinger() {
+	p.urgentBelow = p.nextNumber
+	p.changed.Broadcast()
 }
 
 // wait releases the mutex until the condition holds or the context ends, and returns the condition.
@@ -276,8 +308,11 @@ func (p *Producer) settle(r *Result, failure *Error) {
 	r.err = nil
 	if failure != nil {
 		r.err = &Error{failure.Code, failure.Message, failure.Status, !r.unknownSince.IsZero()}
-		p.flushes.record(r.record.Number, r.err)
+		p.flushes.record(r.record.Number, r)
 		p.log.record(r.err)
+	}
+	if r.call != nil {
+		r.call.settle(r, p)
 	}
 	delete(p.pending, r.record.Number)
 	for p.settledBelow < p.nextNumber && p.pending[p.settledBelow] == nil {
@@ -285,6 +320,7 @@ func (p *Producer) settle(r *Result, failure *Error) {
 	}
 	p.bytes -= r.size + recordOverheadBytes
 	r.record = nil
+	r.caller = nil
 	close(r.done)
 	p.changed.Broadcast()
 }

@@ -96,15 +96,84 @@ func TestPutReportsAMissingStreamUntilItExists(t *testing.T) {
 	equal(t, errors.Join(err, producer.Close(f.ctx)), nil)
 }
 
+func failedResult(ctx context.Context, message string) *Result {
+	return &Result{caller: ctx, err: errors.New(message)}
+}
+
 func TestEachFlushThatWaitsForAFailedRecordFailsAndALaterRecordKeepsItsFailure(t *testing.T) {
 	all := flushes{waiting: map[*flush]bool{}}
-	first, second := errors.New("first"), errors.New("second")
+	report := func(ended *flush) error { return all.report(context.Background(), ended) }
+	first, second := failedResult(t.Context(), "first"), failedResult(t.Context(), "second")
 	before, one, other := all.begin(1), all.begin(2), all.begin(2)
 	all.record(1, first)
 	all.record(2, second)
-	equal(t, []error{all.report(before), all.report(one), all.report(other)}, []error{nil, first, first})
-	equal(t, all.report(all.begin(3)), second)
-	equal(t, all.report(all.begin(3)), nil)
+	equal(t, []error{report(before), report(one), report(other)}, []error{nil, first.err, first.err})
+	equal(t, report(all.begin(3)), second.err)
+	equal(t, report(all.begin(3)), nil)
+}
+
+// incomparable cannot be the key of a map.
+type incomparable struct {
+	context.Context
+	_ []int
+}
+
+func TestAContextSeesItsOwnFailureOnceAlthoughAnotherHasFlushedFirst(t *testing.T) {
+	f := newFixture(t, 1)
+	producer := must(NewProducer(f.stream, ProducerOptions{Client: f.client}))
+	request, cancel := context.WithCancel(f.ctx)
+	defer cancel()
+	for _, ctx := range []context.Context{request, incomparable{Context: request}} {
+		must(producer.Put(ctx, "", nil))
+		equal(t, AsError(producer.Flush(f.ctx)).Code, "ValidationException")
+		equal(t, producer.Flush(f.ctx), nil)
+		equal(t, AsError(producer.Flush(ctx)).Code, "ValidationException")
+		equal(t, producer.Flush(ctx), nil)
+	}
+	equal(t, producer.Close(f.ctx), nil)
+}
+
+func TestCloseReturnsOnlyAFailureThatTheProgramHasNotSeen(t *testing.T) {
+	f := newFixture(t, 1)
+	for _, isSeen := range []bool{false, true} {
+		producer := must(NewProducer(f.stream, ProducerOptions{Client: f.client}))
+		must(producer.Put(t.Context(), "", nil))
+		equal(t, producer.Flush(f.ctx) != nil, true)
+		must(producer.Put(t.Context(), "", nil))
+		second := must(producer.Put(context.Background(), "", nil))
+		// This returns only the first of the two failures.
+		equal(t, producer.Flush(t.Context()) != nil, true)
+		if isSeen {
+			second.Wait(f.ctx)
+		}
+		equal(t, producer.Close(f.ctx) == nil, isSeen)
+	}
+}
+
+func TestContextsThatNeverFlushNeedBoundedMemoryAndStillFailTheClose(t *testing.T) {
+	type key struct{}
+	all := flushes{waiting: map[*flush]bool{}}
+	var results []*Result
+	for number := range 3 * callersMax {
+		results = append(results, failedResult(context.WithValue(t.Context(), key{}, number), "failed"))
+		results[number].isTaken.Store(number != 1)
+		all.record(uint64(number+1), results[number])
+	}
+	equal(t, len(all.callers)+len(all.olderCallers), 2*callersMax)
+	end := uint64(len(results) + 1)
+	equal(t, all.report(t.Context(), all.begin(end)) == results[0].err, true)
+	equal(t, all.report(results[callersMax].caller, all.begin(end)) == results[callersMax].err, true)
+	equal(t, all.reportLast(t.Context(), all.begin(end)) == results[1].err, true)
+}
+
+func TestCloseSendsTheBufferDespiteACancelledContext(t *testing.T) {
+	f := newFixture(t, 1)
+	producer := must(NewProducer(f.stream, ProducerOptions{Client: f.client, Linger: time.Hour}))
+	ctx, cancel := context.WithCancel(f.ctx)
+	must(producer.Put(ctx, "key", []byte("end")))
+	cancel()
+	equal(t, producer.Close(ctx), nil)
+	equal(t, must(f.batches(f.worker(0), nil)), [][]string{{"end"}})
 }
 
 func TestRecordsWithOneInvalidKeyFailInOneCall(t *testing.T) {

@@ -40,13 +40,14 @@ type Worker struct {
 	Client         Client
 	Name           string          // Unique among the running workers. Default: the host's name and a random suffix.
 	Start          *pb.GroupStart  // Applies only to a new group. Default: the oldest record.
-	LeaseTime      time.Duration   // Sets the group's. A handover waits no longer, so a call should need less than two thirds of it.
+	LeaseTime      time.Duration   // Sets the group's. A crashed worker loses its shards after this time.
 	MaxRecords     int             // The largest batch, up to 10,000. Default: 500.
 	KeepAggregates bool            // Passes KPL's aggregates whole.
 	OnGap          func(Gap) error // An error ends Run. Default: a warning in the log.
 
 	// MaxCallTime is how long the worker keeps its shards during one call of the handler. It is never below the lease
-	// time. Default: 300 s, or the lease time if LeaseTime is set.
+	// time. Default: 300 s, or the lease time if LeaseTime is set. A handover waits for such a call, but for at most
+	// 300 s or the lease time, whichever is longer.
 	MaxCallTime time.Duration
 	// MaxWait is how long RunBatches waits for MaxRecords records of a shard. The wait ends early at the shard's end,
 	// and if 64 MiB are waiting. A stop or a handover drops the waiting records, and the next owner reads them again.
@@ -57,10 +58,16 @@ type Worker struct {
 // Run joins the group, and blocks while it calls the handler with one record at a time. It keeps waiting while it has
 // no shard, and retries without a limit while no node responds.
 //
-// Cancel the context to stop it. The current call of the handler may finish: its own context ends only one lease time
-// later, and at least ten seconds. However Run ends, it then checkpoints the records whose handler has succeeded and
-// leaves the group, which takes up to 10 s. It returns nil after a clean stop, and otherwise one of these:
+// No checkpoint passes a call before the records that it has put with the handler's context are stored. The next call
+// does not wait for them. A failed put ends Run, unless that same call has taken the failure with [Result.Wait] or
+// [Producer.Flush].
 //
+// Cancel the context to stop it. The current call of the handler may finish: its own context ends only one lease time
+// later, and at least ten seconds. However Run ends, it waits for the puts of the calls that have succeeded. It then
+// checkpoints those calls and leaves the group, which takes up to 10 s. It returns nil after a clean stop, and otherwise
+// one of these:
+//
+//   - The [*Error] of a put. The log names the call, and the next worker gets its records again.
 //   - The handler's error, unchanged. The log has the shard and the sequence number, and the next worker gets that
 //     record again.
 //   - An [*Error] for a permanent failure, such as a missing stream, a missing permission or DuplicateWorkerName.
@@ -89,17 +96,24 @@ func (w Worker) run(ctx context.Context, takesBatches bool, handler func(context
 	m.keeper = keeper{leaseTime: 10 * time.Second, maxCallTime: w.MaxCallTime, wake: make(chan struct{}, 1)}
 	m.control.link = link{client: &w.Client, activity: "calling"}
 
+	ctx, m.puts.stop = context.WithCancel(ctx)
+	defer m.puts.stop()
 	lasting, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	calling, cancelCall := context.WithCancel(lasting)
+	calling, cancelCall := context.WithCancel(context.WithValue(lasting, handlerPutsKey{}, &m.puts))
 	defer context.AfterFunc(ctx, func() { m.locked(func() { time.AfterFunc(max(m.leaseTime, closeTime), cancelCall) }) })()
 	m.handler = func(batch []Record) error { return handler(calling, batch) }
 
 	var keeping sync.WaitGroup
 	keeping.Go(func() { m.keeper.run(lasting) })
 	defer func() {
+		_ = m.awaitPuts(lasting)
 		cancel()
 		keeping.Wait()
-		err = cmp.Or(m.handlerErr, err, m.close(ctx))
+		failedAt, putErr := m.puts.firstFailure()
+		if putErr != nil {
+			m.logFailure("a put of the handler", failedAt)
+		}
+		err = cmp.Or(putErr, m.handlerErr, err, m.close(ctx))
 	}()
 	return m.stayJoined(ctx)
 }

@@ -1,4 +1,4 @@
-"""How many records a call may get. It should end within the lease time, because a handover waits no longer."""
+"""How many records a call may get. It should end within the lease time, because a handover and a stop wait for it."""
 
 # The handler's speed is unknown at first.
 FIRST_RECORDS = 25

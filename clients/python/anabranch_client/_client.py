@@ -2,7 +2,6 @@
 
 import contextlib
 import os
-import re
 import ssl
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -10,7 +9,7 @@ from typing import Any
 
 import grpc
 
-from . import _gevent
+from . import _endpoints, _gevent
 from ._credentials import Credentials, basic, from_environment, signed, variable
 from ._errors import Error
 
@@ -49,7 +48,11 @@ class Client:
     """Where to connect, and as whom. It holds no connection. An omitted argument comes from its variable.
 
     `credentials` can be a function, which runs before each call and should cache its result. `tls` replaces `ca_file`,
-    for example to add a client certificate. Set `always_sign` behind a proxy that terminates TLS.
+    for example to add a client certificate. With `always_sign=False`, calls over TLS carry the secret key itself
+    instead of a signature. A wrong clock needs that, and so does a proxy that rewrites the authority.
+
+    Raises:
+        ValueError: A setting is invalid. Or no endpoint is set, and another variable names a cluster or a profile.
     """
 
     def __init__(
@@ -61,13 +64,13 @@ class Client:
         ca_file: str | os.PathLike[str] | None = None,
         tls: grpc.ChannelCredentials | None = None,
         tls_server_name: str | None = None,
-        always_sign: bool = False,
+        always_sign: bool = True,
     ) -> None:
         if endpoints is None:
-            endpoints = variable("ANABRANCH_ENDPOINT") or "http://127.0.0.1:4567"
+            endpoints = _endpoints.from_variables()
         listed = endpoints.split(",") if isinstance(endpoints, str) else endpoints
         self.endpoints = [endpoint.strip() for endpoint in listed if endpoint.strip()]
-        self._targets = {endpoint: _target(endpoint) for endpoint in self.endpoints or [""]}
+        self._targets = {endpoint: _endpoints.address(endpoint) for endpoint in self.endpoints or [""]}
 
         self._credentials = credentials or from_environment()
         self._region = region or variable("AWS_REGION") or variable("AWS_DEFAULT_REGION") or "us-east-1"
@@ -112,6 +115,8 @@ class Client:
             return basic(keys) if is_tls and not self._always_sign else signed(keys, self._region, target, method)
 
         options = [*_OPTIONS, *extra_options, ("grpc.default_authority", target)]
+        # Unlike other clients, gRPC would send even these calls to `https_proxy`.
+        options += [("grpc.enable_http_proxy", 0)] if _endpoints.is_loopback(target) else []
         if is_tls:
             # The file may have new authorities. While it is being replaced, the earlier ones stay.
             with contextlib.suppress(ValueError):
@@ -137,13 +142,6 @@ class _Authenticator(
         return continuation(details._replace(metadata=[*(details.metadata or ()), *added.items()]), request)
 
     intercept_unary_stream = intercept_stream_stream = intercept_unary_unary
-
-
-def _target(endpoint: str) -> str:
-    parts = re.fullmatch(r"(https?://)?([\w.-]+|\[[\w:.]+\])(?::(\d+))?/?", endpoint)
-    if not parts or int(parts[3] or 0) > 65535:
-        raise ValueError(f"the endpoint {endpoint!r} must be a URL such as https://node-1:4568")
-    return f"{parts[2]}:{parts[3] or (443 if parts[1] == 'https://' else 80)}"
 
 
 def _certificates(path: Path) -> bytes:

@@ -10,10 +10,20 @@ from ._clock import now
 from ._errors import log
 from ._outbox import Outbox
 
-_SENDING_SECONDS = 5
+_INTERRUPTED_SECONDS = 5
 _LAST_THREAD = "anabranch-exit"
 
 _outboxes: set[Outbox] = set()
+
+
+def seconds_to_send(cause: BaseException | None) -> float | None:
+    """How long an end with this cause waits for records. Without a limit, the retry time still ends the wait."""
+    return _INTERRUPTED_SECONDS if isinstance(cause, KeyboardInterrupt) else None
+
+
+def is_normal_end(exception: BaseException) -> bool:
+    """A note on such an exception would report a failure to no one."""
+    return isinstance(exception, GeneratorExit) or (isinstance(exception, SystemExit) and exception.code in (None, 0))
 
 
 def watch(outbox: Outbox) -> None:
@@ -54,19 +64,32 @@ def _send_after_threads() -> None:
 @atexit.register
 def _send_buffers(**_: Any) -> None:
     outboxes = [] if is_forked() else list(_outboxes)
-    for outbox in outboxes:
-        with outbox.changed:
-            outbox.hurry()
+    # A child of `multiprocessing` is still handling its exception. An interactive session has survived its last one.
+    seconds = seconds_to_send(sys.exception() or (None if hasattr(sys, "ps1") else getattr(sys, "last_value", None)))
+    deadline = None if seconds is None else now() + seconds
+    try:
+        # The second pass sends the records that callbacks have put. A daemon thread could put for ever.
+        for _pass in range(2):
+            for outbox, end in [(outbox, _hurry(outbox)) for outbox in outboxes]:
+                _await_results(outbox, end, deadline)
+    finally:
+        for outbox in outboxes:
+            _log_losses(outbox)
 
-    deadline = now() + _SENDING_SECONDS
-    for outbox in outboxes:
-        _await_results(outbox, deadline)
 
-
-def _await_results(outbox: Outbox, deadline: float) -> None:
+def _hurry(outbox: Outbox) -> int:
     with outbox.changed:
-        outbox.changed.wait_for(lambda: not outbox.pending, deadline - now())
-        left = len(outbox.pending)
+        outbox.hurry()
+        return outbox.next_number
+
+
+def _await_results(outbox: Outbox, end: int, deadline: float | None) -> None:
+    with outbox.changed:
+        outbox.changed.wait_for(lambda: outbox.settled_below() >= end, None if deadline is None else deadline - now())
+
+
+def _log_losses(outbox: Outbox) -> None:
+    left = len(outbox.pending)
     outbox.log.write()
     if left:
         # Another hook may follow, and must not wait again.

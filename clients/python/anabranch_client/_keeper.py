@@ -1,7 +1,7 @@
 """Checkpoints and renews a worker's leases, on a connection that carries no records.
 
-Only progress, a heartbeat or a call within its limit causes a renewal. A worker whose handler hangs therefore loses its
-shards to the others.
+Only progress, a heartbeat, a call within its limit or a wait for puts causes a renewal. A worker whose handler hangs
+therefore loses its shards to the others.
 """
 
 import contextlib
@@ -42,6 +42,7 @@ class Keeper:
         self._each_round = each_round
         self._member: pb.Worker | None = None
         self._is_renewal_due = False
+        self._is_awaiting_puts = False
         self._is_closed = False
         self._wake = threading.Event()
         self.thread = threading.Thread(target=self._run, name="anabranch-leases", daemon=True)
@@ -61,11 +62,15 @@ class Keeper:
             if lease.enter(min(self.lease_time / 3, 5)):
                 return True
             started_at = now()
+            is_revoked = bool(lease.release)
             try:
                 self.retry(lambda: self.checkpoint(lease))
             except Error:
                 if not self.is_stopping:
                     raise
+            # Its release may still wait for puts.
+            if is_revoked:
+                break
             # With many shards these round trips add up. A busy worker confirms all its leases at once instead.
             self.busy_seconds += now() - started_at
         return False
@@ -88,14 +93,33 @@ class Keeper:
         lease.checkpoint(self.link)
         self.renewed_at = max(self.renewed_at, lease.confirmed_at)
 
+    def await_puts(self, seconds: float | None = None) -> None:
+        """Renews the leases until no checkpoint waits for a put. The producers' retry time limits that."""
+        deadline = math.inf if seconds is None else now() + seconds
+        self._is_awaiting_puts = True
+        try:
+            for checks in itertools.count():
+                if not sum(lease.hurry_puts() for lease in self.leases.values()) or now() > deadline:
+                    return
+                pause(checks)
+        finally:
+            self._is_awaiting_puts = False
+
     def drop_leases(self) -> None:
         """Stores all progress first."""
         with ThreadPoolExecutor(_CONCURRENT_CHECKPOINTS, "anabranch-checkpoint") as pool:
             self._checkpoint_all(pool, [lease for lease in self.leases.values() if lease.is_due()])
         self.leases = {}
 
-    def close(self) -> None:
-        self.is_stopping = self._is_closed = True
+    def close(self, puts_seconds: float | None = None) -> None:
+        self.is_stopping = True
+        try:
+            self.await_puts(puts_seconds)
+        finally:
+            self._leave()
+
+    def _leave(self) -> None:
+        self._is_closed = True
         self._wake.set()
         self.thread.join()
         deadline = now() + _CLOSE_SECONDS
@@ -134,7 +158,7 @@ class Keeper:
                 self.renewed_at = sent_at
 
         # The events of a busy worker wait behind records, so only a checkpoint reveals a revoked lease in time.
-        is_busy = is_in_long_call or self.busy_seconds > interval / 2
+        is_busy = is_in_long_call or self._is_awaiting_puts or self.busy_seconds > interval / 2
         self.busy_seconds = 0
         self._checkpoint_all(pool, [lease for lease in leases if is_busy or lease.is_due()])
 

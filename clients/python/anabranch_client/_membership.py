@@ -61,6 +61,7 @@ class Membership:
                 self.keeper.link.prefer(self._link)
                 try:
                     # A new membership continues at the checkpoints.
+                    self.keeper.await_puts()
                     self.keeper.retry(self.keeper.drop_leases)
                     yield from self._consume(size, max_wait)
                 except Error as error:
@@ -133,17 +134,16 @@ class Membership:
                     yield from self._expiry_gaps()
             elif delivery := backlog.take(size.records, now()):
                 if delivery.content is None:
-                    # The handler skips records only if their lease has ended, or if the worker stops.
                     self._release(delivery.lease, pb.RELEASE_FINISH)
                 else:
                     yield delivery
-                if delivery.lease.has_ended:
+                if delivery.lease.has_ended or delivery.lease.release:
                     backlog.drop(delivery.lease)
 
     def _accept(self, event: pb.ConsumeResponse, read_at: float, backlog: Backlog) -> None:
         leases = self.keeper.leases
         match event.WhichOneof("event"):
-            case "records" if not (lease := leases[event.records.lease.epoch]).has_ended:
+            case "records" if not (lease := leases[event.records.lease.epoch]).has_ended and not lease.release:
                 if records := self._records(lease, stored := event.records.records):
                     backlog.add(lease, records, (stored[-1].sequence_number, None), read_at)
             case "heartbeat":
@@ -167,7 +167,8 @@ class Membership:
                 log.error("%s", event.unreadable.error.message)
 
     def _release(self, lease: Lease, release: pb.Release) -> None:
-        lease.release = release
+        # The handler skips the records of a revoked lease, so its handover must not become a finish.
+        lease.release = lease.release or release
         self.keeper.retry(lambda: self.keeper.checkpoint(lease))
 
     def _expiry_gaps(self) -> list[Gap]:

@@ -3,13 +3,14 @@
 import math
 import threading
 from collections import OrderedDict, deque
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass
 from typing import NamedTuple
 
 from ._errors import Error
 from ._failures import Caller, Flushes
+from ._handler_puts import Call
 from ._producer_log import ProducerLog
 
 # A stream keeps its receipts for at least two minutes. A later resend could be stored again.
@@ -35,6 +36,10 @@ class Pending(Future[Stored]):
     cause: Error | None = None
     # Its final error. `exception()` returns it too, but takes a lock for each record.
     failure: Error | None = None
+    # The call of a worker's handler that has put it. Only such a record needs `is_settled`.
+    call: Call | None = None
+    is_settled = False
+    has_callback = False
 
     def __init__(self, entry: bytes, size: int, caller: Caller) -> None:
         super().__init__()
@@ -44,6 +49,23 @@ class Pending(Future[Stored]):
 
     def cancel(self) -> bool:
         return False
+
+    def result(self, timeout: float | None = None) -> Stored:
+        try:
+            return Future.result(self, timeout)
+        except Error:
+            self.exception()
+            raise
+
+    def exception(self, timeout: float | None = None) -> BaseException | None:
+        error = Future.exception(self, timeout)
+        if error and self.call:
+            self.call.take_failure(self)
+        return error
+
+    def add_done_callback(self, fn: Callable[[Future[Stored]], object]) -> None:
+        self.has_callback = True
+        Future.add_done_callback(self, fn)
 
 
 @dataclass(eq=False)
@@ -99,10 +121,19 @@ class Outbox:
             done = [record for record in self.pending.values() if record.done()]
         self._remove(done)
 
+    def abandon(self, error: Error) -> None:
+        """Forgets the remaining records without their callbacks, so that no worker waits for them."""
+        for record in self.pending.values():
+            record.failure = record.failure if record.done() else error
+            record.has_callback = False
+        _report_to_calls(self.pending.values())
+        self.pending.clear()
+
     def _remove(self, done: Sequence[Pending]) -> None:
         failures = [(record.number, record.caller, record.failure) for record in done if record.failure]
         if failures:
             self.log.record(len(failures), failures[0][2])
+        _report_to_calls(done)
         with self.changed:
             if failures:
                 self.flushes.record(failures)
@@ -110,3 +141,10 @@ class Outbox:
                 del self.pending[record.number]
                 self.bytes -= record.size + RECORD_OVERHEAD_BYTES
             self.changed.notify_all()
+
+
+def _report_to_calls(records: Iterable[Pending]) -> None:
+    for record in records:
+        if record.call:
+            record.is_settled = True
+            record.call.settle(record)

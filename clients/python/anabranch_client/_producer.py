@@ -11,6 +11,7 @@ from . import _exit, _gevent
 from ._client import Client, claim_process, is_forked
 from ._clock import now, pause
 from ._errors import Error
+from ._handler_puts import watched
 from ._link import Link, stream_ref
 from ._outbox import RECORD_OVERHEAD_BYTES, RESEND_SECONDS_MAX, Outbox, Pending, Rejection, Stored
 from ._produce_call import BATCH_RECORDS, ProduceCall
@@ -19,7 +20,6 @@ from .v1 import records_pb2 as pb
 _RECORD_BYTES_MAX = 10 << 20
 # How long the server retries a record. After a failure, the other shards wait for up to this time.
 _RECORD_TIMEOUT = {"seconds": 5}
-_INTERRUPTED_CLOSE_SECONDS = 5
 # How long `close` waits for its thread. That may need a lock of the code that a signal handler has interrupted.
 _THREAD_END_SECONDS = 2
 _PROBE_SECONDS = 2
@@ -70,6 +70,8 @@ class Producer:
         unavailable stream slows its producer. `timeout` limits only that wait. A queued record cannot be withdrawn, so
         the future's `cancel` returns False. Its callbacks run in the producer's thread, and must not wait for it.
 
+        In the thread of a worker's handler, the record holds the worker's checkpoint until it is stored. See `Worker`.
+
         Raises, and queues nothing:
             TimeoutError: The buffer is still full after `timeout` seconds.
             Error: The producer is closed, or has had a permanent failure such as a missing stream. That error repeats
@@ -103,13 +105,15 @@ class Producer:
             record.put_at = now()
             outbox.next_number += 1
             outbox.bytes += size + RECORD_OVERHEAD_BYTES
+            if watched and (handler_puts := watched.get(threading.get_ident())):
+                handler_puts.note(record, outbox)
             outbox.pending[record.number] = record
             outbox.unsent.append(record)
             if len(outbox.unsent) in (1, BATCH_RECORDS):
                 outbox.changed.notify_all()
             # A signal handler can close the producer between any two of these lines.
             if outbox.is_finished and not record.done():
-                outbox.pending.clear()
+                outbox.abandon(_closed())
                 raise _closed()
         return record
 
@@ -133,6 +137,8 @@ class Producer:
             finally:
                 outbox.flushes.waiting.remove(flush)
             if error := outbox.flushes.report(flush):
+                if (handler_puts := watched.get(threading.get_ident())) and handler_puts.call:
+                    handler_puts.call.take_failures(outbox)
                 raise error
 
     def close(self, timeout: float | None = None) -> None:
@@ -162,9 +168,9 @@ class Producer:
 
     def __exit__(self, _type: object, exception: BaseException | None, _traceback: object) -> None:
         try:
-            self.close(_INTERRUPTED_CLOSE_SECONDS if isinstance(exception, KeyboardInterrupt) else None)
+            self.close(_exit.seconds_to_send(exception))
         except (Error, TimeoutError) as error:
-            if not exception:
+            if not exception or _exit.is_normal_end(exception):
                 raise
             exception.add_note(f"The producer did not store all records: {error}")
 
@@ -270,7 +276,7 @@ class Producer:
             self._link.close()
             with outbox.changed:
                 # A callback that raises SystemExit leaves its records here.
-                outbox.pending.clear()
+                outbox.abandon(_closed())
                 outbox.is_finished = True
                 outbox.changed.notify_all()
 

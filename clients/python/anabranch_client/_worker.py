@@ -8,10 +8,13 @@ from collections.abc import Callable
 from datetime import datetime, timedelta
 from typing import Any, Literal
 
+from ._backlog import Delivery
 from ._batch_size import FIRST_RECORDS, BatchSize
 from ._client import Client, claim_process
 from ._clock import now
 from ._errors import Error, log
+from ._exit import is_normal_end, seconds_to_send
+from ._handler_puts import HandlerPuts
 from ._lease import Lease, Position
 from ._link import stream_ref
 from ._membership import Membership
@@ -25,10 +28,15 @@ class Worker:
     """A member of a consumer group. It calls its handler in the thread of `run`, in order for each shard.
 
     `name` must be unique among the running workers. `start` applies only to a new group. `lease_time` sets the seconds
-    for the whole group. A handover waits no longer, so a call of the handler should need less than two thirds of them.
+    for the whole group, after which a crashed worker loses its shards.
 
     The worker keeps its shards during a call of up to `max_call_time` seconds, and at least for the lease time. The
-    default is 300, or the lease time if `lease_time` is set.
+    default is 300, or the lease time if `lease_time` is set. A handover waits for such a call, but for at most 300 s
+    or the lease time, whichever is longer.
+
+    No checkpoint passes a call before the records that it has put in its own thread are stored. The next call does not
+    wait for them. A failed put ends the worker, unless it has a callback, or that same call has taken the failure with
+    `result`, `exception` or `flush`.
 
     `run_batches` waits up to `max_wait` seconds for `max_records` records of a shard. The wait ends early at the shard's
     end, and if 64 MiB are waiting. A stop or a handover drops the waiting records, and the next owner reads them again.
@@ -73,6 +81,7 @@ class Worker:
 
         self._membership = Membership(client or Client(), self._request, unpack_aggregates, max_call_time)
         self._keeper = self._membership.keeper
+        self._puts = HandlerPuts(self._membership.stop)
         self._on_gap = on_gap
         self._max_call_time = max_call_time
         self._max_wait = max_wait
@@ -82,16 +91,18 @@ class Worker:
         """Joins the group, and blocks while it calls `handler` with one record at a time. A worker runs only once.
 
         It keeps waiting while it has no shard, and retries without a limit while no node responds. `stop` ends it.
-        However it ends, it checkpoints the records whose handler has returned and leaves the group, within 10 s.
-        A KeyboardInterrupt ends it too, but the interrupted call of the handler repeats in the next worker.
+        However it ends, it waits for the puts of the calls that have returned. It then checkpoints those calls and leaves
+        the group, within 10 s. A KeyboardInterrupt ends it too, but leaves the puts only 5 s, and the interrupted call of
+        the handler repeats in the next worker.
 
         Raises:
             Exception: The handler's own, with a note that names the shard and the sequence number. The next worker gets
                 that record again.
-            Error: A permanent failure, such as a missing stream, a missing permission or `DuplicateWorkerName`. Or the
-                last checkpoint has failed, and the records since the previous one will repeat.
+            Error: A permanent failure, such as a missing stream, a missing permission or `DuplicateWorkerName`. Or a put
+                of the handler or the last checkpoint has failed, and the records since the previous one will repeat.
         """
         keeper = self._keeper
+        puts = self._puts
         size = BatchSize(self._request.max_records, self._request.max_records, self._max_call_time)
 
         def process(lease: Lease, records: list[Record], end: Position) -> None:
@@ -100,7 +111,8 @@ class Worker:
                     return
                 if self._call(handler, record, (record,)) > keeper.lease_time / 2:
                     lease.check_overrun(keeper.lease_time)
-                lease.exit(end if record is records[-1] else (record.sequence_number, record.sub_sequence_number))
+                done = end if record is records[-1] else (record.sequence_number, record.sub_sequence_number)
+                lease.exit(done, puts.call and puts.end_call(record.shard_id, done[0], done[0]))
 
         self._run(process, size, 0)
 
@@ -115,14 +127,15 @@ class Worker:
             if keeper.enter(lease):
                 # The handler may change its list.
                 count = len(records)
+                first_number = records[0].sequence_number
                 seconds = self._call(handler, records, (records[0], records[-1]))
                 size.learn(count, seconds, keeper.lease_time, lease.check_overrun(keeper.lease_time))
-                lease.exit(end)
+                lease.exit(end, self._puts.end_call(lease.id.shard_id, first_number, end[0]))
 
         self._run(process, size, self._max_wait)
 
     def stop(self) -> None:
-        """Lets `run` return after the current call of the handler, which it does not interrupt.
+        """Lets `run` return after the current call of the handler, which it does not interrupt, and after its puts.
 
         It does not wait for that. Any thread, the handler itself or a signal handler may call it.
         """
@@ -135,22 +148,41 @@ class Worker:
         self._request.worker_name = self._request.worker_name or f"{socket.gethostname()[:64]}-{secrets.token_hex(6)}"
         self._keeper.thread.start()
         try:
-            with contextlib.closing(self._membership.deliveries(size, max_wait)) as deliveries:
+            with self._puts.watching(), contextlib.closing(self._membership.deliveries(size, max_wait)) as deliveries:
                 for delivery in deliveries:
-                    if isinstance(delivery, Gap):
-                        self._call(self._on_gap, delivery, ())
-                    elif isinstance(delivery.content, list):
-                        process(delivery.lease, delivery.content, delivery.end)
-                    elif self._keeper.enter(delivery.lease):
-                        self._call(self._on_gap, delivery.content, ())
-                        delivery.lease.exit(delivery.end)
+                    # A logging handler or a signal handler can put in this thread between two calls.
+                    self._puts.call = None
+                    self._deliver(delivery, process)
         except BaseException as exception:
             try:
-                self._keeper.close()
+                self._close(seconds_to_send(exception))
             except Error as error:
+                if is_normal_end(exception):
+                    raise
                 exception.add_note(f"The last checkpoint failed too: {error}")
             raise
-        self._keeper.close()
+        self._close()
+
+    def _deliver(self, delivery: Delivery | Gap, process: Callable[[Lease, list[Record], Position], None]) -> None:
+        if isinstance(delivery, Gap):
+            self._call(self._on_gap, delivery, ())
+        elif isinstance(delivery.content, list):
+            process(delivery.lease, delivery.content, delivery.end)
+        elif self._keeper.enter(lease := delivery.lease):
+            self._call(self._on_gap, delivery.content, ())
+            lease.exit(delivery.end, self._puts.end_call(lease.id.shard_id, delivery.end[0], delivery.end[0]))
+
+    def _close(self, puts_seconds: float | None = None) -> None:
+        try:
+            self._keeper.close(puts_seconds)
+        except Error:
+            if not self._puts.failure:
+                raise
+        if self._puts.failure:
+            origin, cause = self._puts.failure
+            error = Error(*cause.args)
+            self._add_notes(error, "A put of the handler", *origin)
+            raise error
 
     def _call(self, handler: Callable[[Any], object], content: Any, bounds: tuple[Record, ...]) -> float:
         """Returns the seconds of the call. `bounds` has the first and the last record, if there are records."""
@@ -160,7 +192,8 @@ class Worker:
             result = handler(content)
         except Exception as exception:
             if bounds:
-                self._add_notes(exception, bounds[0], bounds[-1])
+                origin = (bounds[0].shard_id, bounds[0].sequence_number, bounds[-1].sequence_number)
+                self._add_notes(exception, "The handler", *origin)
             raise
         finally:
             keeper.call_started_at = math.inf
@@ -171,8 +204,8 @@ class Worker:
         keeper.busy_seconds += seconds
         return seconds
 
-    def _add_notes(self, exception: Exception, first: Record, last: Record) -> None:
-        numbers = " to ".join(dict.fromkeys([first.sequence_number, last.sequence_number]))
+    def _add_notes(self, exception: Exception, subject: str, shard_id: str, first: str, last: str) -> None:
+        numbers = " to ".join(dict.fromkeys([first, last]))
         skip = f"anabranch consumer skip {self._stream} {self._request.group.name} --force --through"
-        exception.add_note(f"The handler failed in {first.shard_id}, at {numbers}.")
-        exception.add_note(f"To skip all records of this call, run `{skip} {last.sequence_number}`.")
+        exception.add_note(f"{subject} failed in {shard_id}, at {numbers}.")
+        exception.add_note(f"To skip all records of this call, run `{skip} {last}`.")

@@ -47,8 +47,8 @@ def workers_of(kind, cleanup, tmp_path):
 
 @pytest.fixture
 def producer_of(kind, new_stream, cleanup, tmp_path):
-    def start(stream):
+    def start(stream, **options):
         source = new_stream(stream.shards) if kind == "mirror" else None
-        return cleanup.enter_context(ProducerProgram(kind, stream, tmp_path)).start(source)
+        return cleanup.enter_context(ProducerProgram(kind, stream, tmp_path)).start(source, **options)
 
     return start

@@ -7,6 +7,13 @@
 - `fails_at` is the data at which the handler fails. The program then exits with 1.
 - `lease_seconds`, `max_records`, `wait_seconds` and, except in Rust, `max_call_seconds` are the library's settings.
 
+In Python and Go, `copy_to` names a stream into which the handler also puts each record. It never closes that producer.
+
+- `copy_endpoint` and `linger_seconds` are the producer's settings. `copies` limits the number of puts.
+- `invalid_at` is the data whose put fails, because it has an empty key.
+- `taking` is how the handler gets that failure: `wait` or `flush` in the same call, or `later_wait` or `later_flush` in
+  the next one. Python also has `exception` and `callback`.
+
 `producer STREAM` puts each input line under its first word. At the end it prints `stored SHARD SEQUENCE_NUMBER` or
 `failed MESSAGE` for each, and exits with 1 if any failed.
 

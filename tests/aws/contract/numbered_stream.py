@@ -15,8 +15,8 @@ KEYS = {"AWS_ACCESS_KEY_ID": clients.ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": client
 class NumberedStream:
     """`lines` has the data of every record that was created for it. Programs reach it at `endpoints`."""
 
-    def __init__(self, apis, shards=1):
-        self.name = f"contract-{uuid.uuid4().hex[:12]}"
+    def __init__(self, apis, shards=1, name=None):
+        self.name = name or f"contract-{uuid.uuid4().hex[:12]}"
         self.api = apis[0]
         self.endpoints = ",".join(apis)
         self.shards = shards

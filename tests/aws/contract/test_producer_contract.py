@@ -9,6 +9,7 @@ import pytest
 from cluster import PATIENCE_SECONDS
 from driver_programs import LIBRARIES, Processes, driver, each
 from lost_responses import LossyProxy
+from numbered_stream import check_once_in_order
 from producer_program import CORE_PRODUCERS, PRODUCERS, SERVICES, ProducerProgram
 
 # The deduplication window of a busy cluster.
@@ -39,6 +40,17 @@ def a_producer_continues_while_its_throttled_shard_accepts_records(own_node, new
     producer.write(250, keys=keys)
     producer.finish()
     assert time.monotonic() - started > 40, "the throttling must outlast the retry time"
+
+
+@each(slow=CORE_PRODUCERS)
+def a_producer_that_ends_with_a_backlog_sends_all_of_it(own_node, new_stream, producer_of, kind):
+    """Go closes with a cancelled context, and Python does not close at all."""
+    stream = new_stream(apis=[own_node.api])
+    stream.commands.output("stream", "limits", stream.name, "--write-records=10")
+    producer = producer_of(stream, retry_seconds="default" if kind == "python" else None)
+    producer.write(100)
+    assert producer.close() == 0
+    check_once_in_order(list(stream.stored().values()), stream.lines)
 
 
 @each(LIBRARIES)

@@ -1,13 +1,14 @@
 """A record is stored, or its loss is reported. When the cause of a failure ends, the producer works again."""
 
 import re
+import subprocess
 import time
 
 import clients
 import iam_roles
 import pytest
 from cluster import free_address
-from driver_programs import LIBRARIES, each
+from driver_programs import LIBRARIES, Processes, driver, each
 from name_server import NameServer, by_name
 from numbered_stream import NumberedStream
 from producer_program import PRODUCERS, SERVICES, ProducerProgram
@@ -70,15 +71,27 @@ def rejected_records_are_reported_once_and_logged_in_one_line_a_second(new_strea
     assert "1048576" in service.log.read_text()
 
 
+@each(["python", "go"])
+def a_flush_reports_its_callers_failure_although_another_has_flushed_first(kind, new_stream, tmp_path):
+    stream = new_stream()
+    with Processes(kind, stream, tmp_path) as programs:
+        program = programs.spawn([*driver(kind, "shared_producer"), stream.name], stdout=subprocess.PIPE)
+        assert (programs.exit_code(program), program.stdout.read()) == (0, b"failed\n")
+    assert _stored(stream) == [b"valid"]
+
+
 @each(["rust"], slow=["python"])
-def records_without_a_result_at_the_exit_are_logged(new_stream, service_of):
-    """A Go program has no hook at its exit."""
+def records_that_are_not_stored_at_the_exit_are_logged(kind, new_stream, service_of):
+    """Python retries until they fail. A Go program has no hook at its exit."""
     stream = new_stream()
     stream.endpoints = f"http://{free_address()}"
-    service = service_of(stream)
+    service = service_of(stream, retry_seconds=8)
     service.write(3)
     assert service.close() == 0
-    assert re.search(r"3 records have no result|records have no result.* records=3", service.log.read_text())
+    if kind == "python":
+        assert sum(_logged_failures(service)) == 3 and "TimedOut" in service.log.read_text()
+    else:
+        assert re.search(r"records have no result.* records=3", service.log.read_text())
 
 
 @each(LIBRARIES)

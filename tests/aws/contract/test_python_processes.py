@@ -1,5 +1,6 @@
 """The Python producer in the processes of real services: at their exit, in signal handlers and under gevent."""
 
+import signal
 import subprocess
 import sys
 
@@ -102,6 +103,12 @@ logging.getLogger().addHandler(Handler())
 logging.warning("first")
 failing.close()
 """
+UNREACHABLE = """
+import socket
+from anabranch_client import Client
+(bound := socket.socket()).bind(("127.0.0.1", 0))
+producer = Producer("any", client=Client(f"127.0.0.1:{bound.getsockname()[1]}"), retry_timeout=3600)
+"""
 # No thread can start with such a stack.
 THREAD_LIMIT = """
 import threading
@@ -163,13 +170,13 @@ def stream(new_stream):
     return new_stream()
 
 
-def _run(stream, folder, text):
+def _run(stream, folder, text, codes=(0,)):
     """Returns the lines of the output, and the log."""
     program = folder / "program.py"
     program.write_text(text)
     with Processes("python", stream, folder) as processes:
         process = processes.spawn([sys.executable, program, stream.name], stdout=subprocess.PIPE)
-        assert processes.exit_code(process) == 0
+        assert processes.exit_code(process) in codes
         return process.stdout.read().splitlines(), processes.log.read_text()
 
 
@@ -191,6 +198,38 @@ def a_child_sends_what_a_thread_adds_to_a_used_producer_after_the_finalizers(str
 def a_child_logs_the_records_that_fail_at_its_exit(stream, tmp_path):
     _, log = _run(stream, tmp_path, START + "producer = Producer('absent', linger=3600)" + EXITS["fork"])
     assert "records for absent have failed" in log
+
+
+def the_exit_also_sends_what_a_callback_puts_meanwhile(stream, tmp_path):
+    text = """
+producer.put("key", b"first")
+Producer("absent", linger=3600).put("key", b"").add_done_callback(lambda _: producer.put("key", b"dead letter"))
+"""
+    _run(stream, tmp_path, START + text)
+    assert list(stream.stored().values()) == [b"first", b"dead letter"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("text", "codes"),
+    [
+        # An import during the exit makes Python forget the signal.
+        ("put_all(); raise KeyboardInterrupt", [-signal.SIGINT, 1]),
+        ("def put_all(put=put_all): put(); raise KeyboardInterrupt" + EXITS["fork"], [0]),
+    ],
+    ids=["main", "fork"],
+)
+def an_interrupted_process_does_not_wait_for_the_retry_time(stream, tmp_path, text, codes):
+    _, log = _run(stream, tmp_path, START + UNREACHABLE + text, codes)
+    assert "100 records have no result at exit" in log
+
+
+@pytest.mark.parametrize(("argument", "code"), [("", 1), ("0", 1), ("3", 3)])
+def a_failure_in_a_with_block_replaces_only_a_successful_exit(stream, tmp_path, argument, code):
+    _, log = _run(
+        stream, tmp_path, f"{START}with Producer('absent') as producer: put_all(); sys.exit({argument})", [code]
+    )
+    assert "ResourceNotFoundException" in log
 
 
 @pytest.mark.parametrize(

@@ -1,14 +1,17 @@
 """Handlers with a cost for each call, calls that outlast the lease time, and calls that fail."""
 
 import re
+import time
 
 import pytest
 from driver_programs import LIBRARIES, each
 from numbered_stream import check_once_in_order
 from slow_handlers import distant_node
-from worker_group import BATCH_WORKERS, CORE_WORKERS, GROUP, LEASE_SECONDS, WORKERS
+from worker_group import BATCH_WORKERS, CORE_WORKERS, GROUP, LEASE_SECONDS, WORKERS, WorkerGroup
 
 LAG_SECONDS_MAX = 5
+SHORT_LEASE_SECONDS = 3
+HANDOVER_SECONDS = 300
 # They run one call at a time, and limit it.
 SERIAL_WORKERS = ["python", "go"]
 
@@ -65,30 +68,72 @@ def a_hung_handler_holds_its_shards_for_its_limit_or_the_lease_time(
     group.wait_for(lambda: "outlasted its lease" in group.log.read_text(), "the warning")
 
 
-@each(slow=[*LIBRARIES, *BATCH_WORKERS])
-def a_handover_waits_only_for_the_lease_time_and_the_long_call_is_reported(new_stream, workers_of, kind):
-    stream = new_stream(2)
-    group = workers_of(stream)
-    limit = {"max_call_seconds": 300} if kind in SERIAL_WORKERS else {}
-    group.start(call_ms=50_000, lease_seconds=3, **limit)
+def _join_during_a_call(group, call_seconds):
+    """Starts a call on the shard that the next worker gets, and then that worker. Returns the shard's id."""
+    stream = group.stream
+    # The handler of `consume` is the reader of its pipe.
+    slowness = {"delay_ms" if group.kind == "consume" else "call_ms": call_seconds * 1000}
+    limit = {"max_call_seconds": 2 * call_seconds} if group.kind in SERIAL_WORKERS else {}
+    group.start(lease_seconds=SHORT_LEASE_SECONDS, **slowness, **limit)
     group.wait_for_owners()
 
-    # Only a call on the shard that moves can overlap, and a first handover shows which one that is.
-    other = group.start(lease_seconds=3)
+    # A first handover shows which shard moves.
+    other = group.start(lease_seconds=SHORT_LEASE_SECONDS)
     [moved] = group.wait_for(lambda: [s for s in group.describe().shards if s.owner == "worker-2"], "the handover")
     other.terminate()
     assert group.exit_code(other) == 0
     group.wait_for_owners()
-    assert "outlasted" not in group.log.read_text()
 
     [line] = stream.next_lines(1)
     hash_key = "0" if moved.shard_id.endswith("0") else str(2**128 - 1)
     stream.kinesis.put_record(StreamName=stream.name, PartitionKey="key", ExplicitHashKey=hash_key, Data=line)
     group.wait_for(lambda: group.calls() or group.processed(), "the call")
-    group.start(lease_seconds=3)
-    group.wait_for(lambda: any(group.checkpoints()), "the next owner", seconds=20)
-    warning = group.wait_for(lambda: re.search(".*outlasted its lease.*", group.log.read_text()), "the warning")[0]
-    assert moved.shard_id in warning and "handover" in warning and "next owner" in warning
+    group.start(lease_seconds=SHORT_LEASE_SECONDS)
+    group.wait_for(lambda: len(group.describe().workers) == 2, "both workers")
+    return moved.shard_id
+
+
+def _owner(group, shard_id):
+    return next(shard.owner for shard in group.describe().shards if shard.shard_id == shard_id)
+
+
+@each(slow=WORKERS)
+def a_handover_waits_for_a_call_that_outlasts_the_lease_time(new_stream, workers_of):
+    group = workers_of(new_stream(2))
+    moved = _join_during_a_call(group, call_seconds=5 * SHORT_LEASE_SECONDS)
+    group.check_for(2 * SHORT_LEASE_SECONDS, lambda: _owner(group, moved) == "worker-1")
+    group.wait_for(lambda: _owner(group, moved) == "worker-3", "the handover")
+    assert any(group.checkpoints())
+    group.finish()
+    assert "outlasted" not in group.log.read_text()
+
+
+@each(slow=WORKERS)
+def a_handover_does_not_wait_for_an_owner_that_has_died_during_its_call(new_stream, workers_of):
+    group = workers_of(new_stream(2))
+    moved = _join_during_a_call(group, call_seconds=20)
+    owner = group.running[0]
+    owner.kill()
+    group.exit_code(owner)
+    group.wait_for(lambda: _owner(group, moved) == "worker-3", "the next owner", seconds=SHORT_LEASE_SECONDS + 3)
+
+
+@pytest.mark.slow
+def a_handover_ends_at_its_limit_and_the_long_call_is_reported(new_stream, cleanup, tmp_path_factory):
+    """The workers share one wait."""
+    handovers = []
+    for kind in SERIAL_WORKERS:
+        group = cleanup.enter_context(WorkerGroup(kind, new_stream(2), tmp_path_factory.mktemp(kind)))
+        handovers.append((group, _join_during_a_call(group, 2 * HANDOVER_SECONDS), time.monotonic()))
+
+    for group, moved, began in handovers:
+        group.wait_for(group.processed, "the next owner", seconds=HANDOVER_SECONDS + 20)
+        assert time.monotonic() - began > HANDOVER_SECONDS - 10
+        log = group.log
+        warning = group.wait_for(lambda log=log: re.search(".*outlasted its lease.*", log.read_text()), "the warning")[
+            0
+        ]
+        assert moved in warning and "a handover waits for at most 300 s" in warning
 
 
 @each(LIBRARIES, slow=BATCH_WORKERS)

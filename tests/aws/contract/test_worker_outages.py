@@ -4,6 +4,7 @@ import itertools
 import os
 import signal
 import time
+from contextlib import closing
 from pathlib import Path
 
 import disks
@@ -13,6 +14,7 @@ import syncs
 from cluster import Cluster, free_address, wait_until
 from disks import MIB
 from driver_programs import each
+from lost_responses import LossyProxy
 from name_server import NameServer, by_name
 from numbered_stream import NumberedStream, numbers
 from places import SYNCS, Place, places
@@ -20,7 +22,7 @@ from worker_group import WORKERS
 
 OUTAGE_SECONDS = 13
 LOOKUP_SECONDS = 4
-# The others stop by themselves once they cannot renew for a lease time, and continue at their checkpoints.
+# The others may not leave a frozen node within the lease time.
 PATIENT_WORKERS = ["python", "go"]
 
 
@@ -87,7 +89,27 @@ def an_outage_does_not_count_against_workers_that_kept_calling(cluster, new_stre
     group.wait_for_all()
     assert _expiries(leader) == expiries
     assert "DuplicateWorkerName" not in group.log.read_text()
-    assert _rewinds(group) <= (0 if kind in PATIENT_WORKERS else 1)
+    assert _rewinds(group) == 0
+
+
+@each(slow=WORKERS)
+@pytest.mark.parametrize("outage", ["restart", "pause"])
+def an_outage_that_outlasts_the_lease_time_repeats_no_record(start_node, workers_of, outage):
+    node = start_node("--groups=1", "--no-limits")
+    stream = NumberedStream([node.api])
+    stream.fill(2000)
+    with closing(LossyProxy(lambda: [node.api])) as proxy:
+        # The node's port changes at a restart.
+        stream.endpoints = proxy.endpoint
+        group = workers_of(stream)
+        group.start(delay_ms=20, lease_seconds=3)
+        group.wait_for_more(70)
+
+        node.kill() if outage == "restart" else node.process.send_signal(signal.SIGSTOP)
+        time.sleep(7)
+        node.restart() if outage == "restart" else node.process.send_signal(signal.SIGCONT)
+        group.wait_for_more(250)
+        group.finish_quickly()
 
 
 @pytest.fixture(scope="module")

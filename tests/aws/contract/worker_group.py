@@ -122,6 +122,16 @@ class WorkerGroup(Processes):
         time.sleep(max(end - time.monotonic(), 0))
         assert epochs and self.epochs() == epochs
 
+    def check_for(self, seconds, condition):
+        """Checks that the condition holds throughout this time."""
+        end = time.monotonic() + seconds
+
+        def has_ended():
+            assert condition()
+            return time.monotonic() > end
+
+        self.wait_for(has_ended, "the end of the check", seconds + PATIENCE_SECONDS)
+
     def wait_for_more(self, count):
         total = len(self.processed()) + count
         self.wait_for(lambda: len(self.processed()) >= total, f"{total} records")

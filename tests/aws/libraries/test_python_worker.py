@@ -1,5 +1,6 @@
 """The Python worker's interface and reports. tests/aws/contract has its behaviour under faults."""
 
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from contextlib import closing
@@ -118,6 +119,49 @@ def a_new_group_can_start_at_a_time(client, stream, worker):
 def batches_start_small_and_grow_for_a_fast_handler(client, stream, worker):
     _put(client, stream, *[b"record"] * 199, b"end")
     assert [len(batch) for batch in _batches(worker())] == [25, 50, 100, 25]
+
+
+def a_put_that_stays_unsent_keeps_no_memory_of_the_finished_calls_behind_it(node, client, stream, new_name, worker):
+    _put(client, stream, *[b"record"] * 200, b"end")
+    client.create_stream(StreamName=(target := new_name()), ShardCount=1)
+    slow, fast = (library.Producer(target, client=library.Client(node.api), linger=linger) for linger in (3600, 0))
+    copier = worker()
+    unsent = []
+
+    def copy(record):
+        if not unsent:
+            unsent.append(slow.put("key", record.data))
+        elif record.data != b"end":
+            fast.put("key", record.data)
+        else:
+            fast.flush()
+            [lease] = copier._keeper.leases.values()
+            wait_until(lambda: len(lease._held) == 1, "the end of the finished calls")
+            copier.stop()
+
+    with slow, fast:
+        copier.run(copy)
+        assert unsent[0].done()
+
+
+def a_put_of_another_thread_or_a_failure_before_the_call_does_not_end_the_worker(node, client, stream, worker):
+    _put(client, stream, b"end")
+    producer = library.Producer(stream, client=library.Client(node.api))
+    producer.put("", b"before")
+    with ThreadPoolExecutor(1) as other:
+        assert _batches(worker(), lambda _: other.submit(producer.put, "", b"elsewhere").result()) == [[b"end"]]
+    with pytest.raises(library.Error, match="ValidationException"):
+        producer.close()
+
+
+def a_failed_put_is_raised_although_a_later_call_exits_with_0(node, client, stream, worker):
+    _put(client, stream, b"first", b"end")
+    producer = library.Producer(stream, client=library.Client(node.api), linger=3600)
+    with pytest.raises(library.Error, match="ValidationException"):
+        worker().run(lambda record: sys.exit(0) if record.data == b"end" else producer.put("", b"invalid"))
+    assert _batches(worker()) == [[b"first", b"end"]]
+    with pytest.raises(library.Error):
+        producer.close()
 
 
 def a_lost_release_is_reported(node, client, stream, caplog):

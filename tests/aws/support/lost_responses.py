@@ -37,6 +37,12 @@ class LossyProxy:
         self.listener.shutdown(socket.SHUT_RDWR)
         self.listener.close()
 
+    def cut(self) -> None:
+        """Resets every open connection."""
+        with self.lock:
+            for client in self.connections:
+                _wake(client)
+
     @contextlib.contextmanager
     def losing(self, write: Callable[[], None] = lambda: None) -> Iterator[None]:
         """Enters once an acknowledgement is lost. Its client notices that only on exit, when its connection is reset."""

@@ -53,7 +53,10 @@ func putAll(producer *anabranch.Producer, lines *bufio.Scanner) (err error) {
 			results = append(results, result)
 		}
 	}
-	err = errors.Join(err, lines.Err(), producer.Close(ctx))
+	// A signal has cancelled the context of a service by now.
+	ended, end := context.WithCancel(ctx)
+	end()
+	err = errors.Join(err, lines.Err(), producer.Close(ended))
 
 	for _, result := range results {
 		if stored, err := result.Wait(ctx); err != nil {

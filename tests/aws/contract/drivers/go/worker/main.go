@@ -36,9 +36,15 @@ func main() {
 		MaxWait:     number("wait_seconds") * time.Second,
 	}
 
-	handle := func(_ context.Context, record anabranch.Record) error {
+	copier := newCopier(settings)
+	handle := func(ctx context.Context, record anabranch.Record) error {
 		if string(record.Data) == settings["fails_at"] {
 			return errors.New("the handler failed")
+		}
+		if copier != nil {
+			if err := copier.copy(ctx, record); err != nil {
+				return err
+			}
 		}
 		time.Sleep(number("delay_ms") * time.Millisecond)
 		_, err := fmt.Printf("%s\n", record.Data)
