@@ -2,6 +2,7 @@
 
 import json
 import re
+import shutil
 import socket
 import sqlite3
 import subprocess
@@ -34,11 +35,14 @@ class _Guide(ExitStack):
         [script] = re.findall("```sh\n(.*?)```", PAGE, re.DOTALL)
         environment = self.commands.environment | {"PATH": str(Path(binary()).parent)}
         programs.run("/bin/sh", "-ec", script, env=environment)
-        for stream in ("deposits", "deposits-dead"):
-            self.callback(self.commands.output, "stream", "delete", stream)
 
     def put(self, lines, *options):
         self.commands.output("put", "deposits", "--key=ann", *options, stdin=b"\n".join(lines))
+
+    def last_number(self):
+        """All deposits have one key."""
+        lines = self.commands.output("tail", "deposits", "--from=start", "--exit-at-end", "--output=json").splitlines()
+        return json.loads(lines[-1])["sequence_number"]
 
     def code(self, heading):
         return re.search("```python\n(.*?)```", PAGE.split(f"\n## {heading}\n")[1], re.DOTALL)[1]
@@ -62,6 +66,8 @@ def _stop(process):
 def guide(node, tmp_path):
     with _Guide(node.api, tmp_path) as guide:
         guide.create_streams()
+        for stream in ("deposits", "deposits-dead"):
+            guide.callback(guide.commands.output, "stream", "delete", stream)
         yield guide
 
 
@@ -86,23 +92,57 @@ def the_loader_does_not_replace_a_file_with_a_shorter_batch(guide, tmp_path):
     assert len({line for file in tmp_path.glob("*.jsonl") for line in file.read_bytes().splitlines()}) == 100
 
 
-def the_database_books_each_record_once_although_all_arrive_again(guide, tmp_path):
-    def book_until(cents):
-        def balance():
-            with closing(sqlite3.connect(tmp_path / "accounts.db", timeout=PATIENCE_SECONDS)) as database:
-                has_table = database.execute("SELECT 1 FROM sqlite_master WHERE name = 'balances'").fetchone()
-                return (has_table and database.execute("SELECT sum(cents) FROM balances").fetchone()[0]) or 0
+def _book_until(guide, cents):
+    """Runs the worker until it has checkpointed the last record."""
+    last = guide.last_number()
 
-        worker = guide.start("Write to a database exactly once")
-        wait_until(lambda: balance() >= cents, "the balance")
-        _stop(worker)
-        assert balance() == cents
+    def is_done():
+        described = guide.commands.run("consumer", "describe", "deposits", "accounts", "--output=json")
+        return last in described.stdout.decode()
 
-    guide.put(_deposits(100), "--aggregate")
-    book_until(250 + sum(range(100)))
+    worker = guide.start("Write to a database exactly once")
+    wait_until(is_done, "the last checkpoint")
+    _stop(worker)
+    with closing(sqlite3.connect(guide.folder / "accounts.db")) as database:
+        assert database.execute("SELECT sum(cents) FROM balances").fetchone() == (cents,)
+
+
+def _replay(guide):
     guide.commands.output("consumer", "reset", "deposits", "accounts", "--from=start")
+
+
+def the_database_books_each_record_once_although_all_arrive_again(guide):
+    guide.put(_deposits(100), "--aggregate")
+    _book_until(guide, 250 + sum(range(100)))
+    _replay(guide)
     guide.put([json.dumps({"account": "ann", "cents": 7}).encode()])
-    book_until(250 + sum(range(100)) + 7)
+    _book_until(guide, 250 + sum(range(100)) + 7)
+
+
+def the_database_books_new_records_once_after_the_node_starts_from_a_copy_of_its_disk(start_node, tmp_path):
+    node = start_node("--groups=1")
+
+    with _Guide(node.api, tmp_path) as guide:
+        guide.create_streams()
+        _book_until(guide, 250)
+    node.stop()
+    shutil.copytree(node.data_dir, tmp_path / "copy")
+
+    with _Guide(node.restart().api, tmp_path) as guide:
+        for line in _deposits(20):
+            guide.put([line])
+        lost = guide.last_number()
+        _book_until(guide, booked := 250 + sum(range(20)))
+    node.stop()
+    shutil.rmtree(node.data_dir)
+    (tmp_path / "copy").rename(node.data_dir)
+
+    with _Guide(node.restart().api, tmp_path) as guide:
+        guide.put(_deposits(8))
+        assert int(guide.last_number()) < int(lost)
+        _book_until(guide, booked + sum(range(8)))
+        _replay(guide)
+        _book_until(guide, booked + sum(range(8)))
 
 
 def the_async_handler_keeps_its_connection_across_calls(guide):
