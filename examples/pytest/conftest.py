@@ -3,6 +3,7 @@
 pip install boto3 pytest && pytest
 """
 
+import os
 import subprocess
 import uuid
 from collections.abc import Iterator
@@ -37,8 +38,10 @@ def aws_environment(endpoint: str) -> Iterator[None]:
         patch.setenv("AWS_ACCESS_KEY_ID", "any")
         patch.setenv("AWS_SECRET_ACCESS_KEY", "any")
         patch.setenv("AWS_DEFAULT_REGION", "us-east-1")
-        for name in ("AWS_PROFILE", "AWS_SESSION_TOKEN"):
+        for name in ("ANABRANCH_PROFILE", "AWS_CREDENTIAL_EXPIRATION", "AWS_PROFILE", "AWS_SESSION_TOKEN"):
             patch.delenv(name, raising=False)
+        exempt = os.environ.get("no_proxy") or os.environ.get("NO_PROXY") or "localhost"
+        patch.setenv("no_proxy", exempt if exempt == "*" else f"{exempt},127.0.0.1")
         yield
 
 

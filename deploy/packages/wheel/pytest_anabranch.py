@@ -1,7 +1,7 @@
-"""The pytest fixture `anabranch`, which gives a test a node of its own.
+"""The pytest fixtures `anabranch`, which gives a test a node of its own, and `anabranch_session`.
 
 pytest imports this module in every run, so it imports only what pytest has already loaded, and acts only for a test
-that requests the fixture. PYTEST_DONT_REWRITE saves pytest from compiling it again.
+that requests a fixture. PYTEST_DONT_REWRITE saves pytest from compiling it again.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from contextlib import contextmanager
 from importlib import metadata
 from pathlib import Path
 from typing import NamedTuple
+from urllib.parse import urlsplit
 
 import pytest
 
@@ -23,6 +24,14 @@ __all__ = ["Node", "running_node"]
 _READY = "anabranch ready api="
 # Only ends a hung node. It is longer than the start of a cluster and the drain of a node.
 _SECONDS_MAX = 120
+# Each of these could send a client to a real service, or make it reject the placeholder keys.
+_HIDDEN_VARIABLES = (
+    "ANABRANCH_PROFILE",
+    "AWS_CREDENTIAL_EXPIRATION",
+    "AWS_DEFAULT_PROFILE",
+    "AWS_PROFILE",
+    "AWS_SESSION_TOKEN",
+)
 
 
 class Node(NamedTuple):
@@ -35,15 +44,43 @@ class Node(NamedTuple):
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    config.addinivalue_line("markers", "anabranch(*options): options of `anabranch dev` for the fixture `anabranch`")
+    config.addinivalue_line(
+        "markers", "anabranch(*options): gives the test a node with these options of `anabranch dev`"
+    )
 
 
 @pytest.fixture
 def anabranch(request: pytest.FixtureRequest) -> Iterator[Node]:
-    """A new, empty Anabranch node. Kinesis clients that the test creates use it by default."""
+    """A new, empty Anabranch node. Kinesis clients that the test and its fixtures create use it by default."""
     marker = request.node.get_closest_marker("anabranch")
+    if marker and marker.kwargs:
+        raise TypeError(
+            f"the marker anabranch takes no keyword arguments, but got {', '.join(marker.kwargs)}: "
+            'pass the words of the command line, as in anabranch("--stream", "jobs:1")'
+        )
     with running_node(*map(str, marker.args if marker else ())) as node, _as_default(node):
         yield node
+
+
+@pytest.fixture(scope="session")
+def anabranch_session() -> Iterator[Node]:
+    """One Anabranch node for the whole run. Kinesis clients use it by default, also in fixtures of any scope."""
+    with running_node() as node, _as_default(node):
+        yield node
+
+
+# A plugin's automatic fixtures run first in their scope. A client that another fixture or `setup_method` created before
+# the node would call AWS.
+@pytest.fixture(autouse=True)
+def _anabranch_first(request: pytest.FixtureRequest) -> None:
+    if "anabranch" in request.fixturenames or request.node.get_closest_marker("anabranch"):
+        request.getfixturevalue("anabranch")
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _anabranch_session_first(request: pytest.FixtureRequest) -> None:
+    if any("anabranch_session" in getattr(item, "fixturenames", ()) for item in request.session.items):
+        request.getfixturevalue("anabranch_session")
 
 
 @contextmanager
@@ -113,10 +150,13 @@ def _as_default(node: Node) -> Iterator[None]:
             patch.setenv(name, "any")
         for name in ("AWS_REGION", "AWS_DEFAULT_REGION"):
             patch.setenv(name, "us-east-1")
-        # Each of these could send a client to a real service.
-        for name in ("AWS_PROFILE", "AWS_DEFAULT_PROFILE", "AWS_SESSION_TOKEN"):
+        for name in _HIDDEN_VARIABLES:
             patch.delenv(name, raising=False)
         patch.setenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "false")
+        exempt = os.environ.get("no_proxy") or os.environ.get("NO_PROXY")
+        if exempt != "*":
+            for name in ("no_proxy", "NO_PROXY"):
+                patch.setenv(name, ",".join(filter(None, [exempt, urlsplit(node.endpoint).hostname])))
 
         # boto3's default session caches its credentials, which would carry ours into later tests.
         earlier = _replace_boto3_session(None)

@@ -12,6 +12,7 @@ from pathlib import Path
 import node as nodes
 import programs
 import pytest
+from cluster import free_address
 from packaging.utils import parse_wheel_filename
 
 CXX = """
@@ -67,19 +68,96 @@ def _guide_examples():
 def the_examples_of_the_guide_pass_despite_the_users_settings_and_leave_no_data(python, tmp_path):
     settings = {"AWS_ENDPOINT_URL": "http://127.0.0.1:1", "ANABRANCH_ACCOUNT": "not-digits"}
     done = programs.run(python, "-m", "pytest", "--strict-markers", **_suite(tmp_path, _guide_examples(), **settings))
-    assert " 2 passed in " in done.stdout
+    assert " 3 passed in " in done.stdout
     assert list((tmp_path / "tmp").iterdir()) == []
 
 
 def the_fixture_overrides_settings_that_would_lead_a_client_elsewhere(python, tmp_path):
     source = """
-import boto3
+import boto3, os, subprocess
 
 def test_it(anabranch):
-    assert boto3.client("kinesis").meta.endpoint_url == anabranch.endpoint
+    kinesis = boto3.client("kinesis")
+    assert kinesis.meta.endpoint_url == anabranch.endpoint
+    assert kinesis.list_streams()["StreamNames"] == []
+    subprocess.run([anabranch.program, "stream", "ls"], check=True)
+    assert os.environ["no_proxy"] == "intranet,127.0.0.1"
 """
-    options = _suite(tmp_path, source, AWS_PROFILE="absent", AWS_IGNORE_CONFIGURED_ENDPOINT_URLS="true")
-    assert " 1 passed in " in programs.run(python, "-m", "pytest", **options).stdout
+    settings = {
+        "ANABRANCH_PROFILE": "absent",
+        "AWS_CREDENTIAL_EXPIRATION": "2020-01-01T00:00:00Z",
+        "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS": "true",
+        "AWS_PROFILE": "absent",
+        "HTTP_PROXY": f"http://{free_address()}",
+        "NO_PROXY": "intranet",
+    }
+    assert " 1 passed in " in programs.run(python, "-m", "pytest", **_suite(tmp_path, source, **settings)).stdout
+
+
+def other_fixtures_and_setup_method_use_the_node_of_their_test(python, tmp_path):
+    source = """
+import boto3, pytest
+
+def endpoint():
+    return boto3.client("kinesis", region_name="us-east-1").meta.endpoint_url
+
+@pytest.fixture
+def named():
+    return endpoint()
+
+@pytest.fixture(autouse=True)
+def automatic():
+    return endpoint()
+
+def test_fixtures(named, automatic, anabranch):
+    assert named == automatic == anabranch.endpoint
+
+@pytest.mark.usefixtures("anabranch")
+class TestClass:
+    def setup_method(self):
+        self.endpoint = endpoint()
+
+    def test_setup(self, request):
+        assert self.endpoint == request.getfixturevalue("anabranch").endpoint
+
+@pytest.mark.anabranch("--stream", "jobs:1")
+def test_only_the_marker(named):
+    assert named != "http://127.0.0.1:1"
+    assert boto3.client("kinesis").list_streams()["StreamNames"] == ["jobs"]
+
+def test_without(named):
+    assert named == "http://127.0.0.1:1"
+"""
+    options = _suite(tmp_path, source, AWS_ENDPOINT_URL="http://127.0.0.1:1")
+    assert " 4 passed in " in programs.run(python, "-m", "pytest", **options).stdout
+
+
+def fixtures_of_any_scope_use_the_node_of_the_session_and_a_test_can_still_have_its_own(python, tmp_path):
+    source = """
+import boto3, pytest
+
+def endpoint():
+    return boto3.client("kinesis", region_name="us-east-1").meta.endpoint_url
+
+@pytest.fixture(scope="session")
+def early():
+    return endpoint()
+
+def test_own(early, anabranch):
+    assert endpoint() == anabranch.endpoint != early
+
+def test_shared(early, anabranch_session):
+    assert endpoint() == anabranch_session.endpoint == early
+"""
+    options = _suite(tmp_path, source, AWS_ENDPOINT_URL="http://127.0.0.1:1")
+    assert " 2 passed in " in programs.run(python, "-m", "pytest", **options).stdout
+    assert list((tmp_path / "tmp").iterdir()) == []
+
+
+def a_keyword_argument_of_the_marker_fails_the_test(python, tmp_path):
+    source = 'import pytest\n@pytest.mark.anabranch(stream="jobs:1")\ndef test_it(anabranch): pass\n'
+    done = programs.run(python, "-m", "pytest", check=False, **_suite(tmp_path, source))
+    assert done.returncode == 1 and "takes no keyword arguments, but got stream" in done.stdout
 
 
 def each_test_gets_an_empty_node_and_later_tests_get_their_settings_back(python, tmp_path):
@@ -117,7 +195,8 @@ def a_suite_that_does_not_request_the_fixture_loads_only_the_plugin(python, tmp_
 import json, os, sys, threading
 
 def test_report(request):
-    state = {"variables": dict(os.environ), "fixtures": request.fixturenames, "threads": threading.active_count()}
+    state = {"variables": dict(os.environ), "threads": threading.active_count()}
+    state["fixtures"] = [name for name in request.fixturenames if not name.startswith("_anabranch_")]
     with open("state.json", "w") as file:
         json.dump([sorted(sys.modules), state], file)
 """
@@ -138,11 +217,38 @@ def a_node_that_cannot_start_fails_the_test_with_its_error(python, tmp_path):
     assert "invalid value 'not-digits'" in done.stdout
 
 
-def the_node_ends_with_a_pytest_that_is_killed(python, tmp_path):
-    source = "import os, signal\ndef test_it(anabranch): os.kill(os.getpid(), signal.SIGKILL)\n"
-    # The node shares pytest's stderr, so this returns only once the node has exited too.
+@pytest.mark.parametrize("options", [[], ["--nodes", "3"]], ids=["one node", "a cluster"])
+def the_nodes_end_with_a_pytest_that_is_killed(python, tmp_path, options):
+    source = f"""
+import os, signal, pytest
+
+@pytest.mark.anabranch(*{options})
+def test_it(anabranch):
+    os.kill(os.getpid(), signal.SIGKILL)
+"""
+    # The nodes share pytest's stderr, so this returns only once they have exited too.
     done = programs.run(python, "-m", "pytest", "--capture=no", check=False, **_suite(tmp_path, source))
     assert done.returncode == -signal.SIGKILL
+
+
+def a_node_outlives_the_thread_that_started_it(python, tmp_path):
+    source = """
+import contextlib, os, subprocess, threading
+from pytest_anabranch import running_node
+
+def test_it():
+    with contextlib.ExitStack() as stack:
+        nodes = []
+        thread = threading.Thread(target=lambda: nodes.append(stack.enter_context(running_node())))
+        thread.start()
+        thread.join()
+        # The kernel ends the thread a little later.
+        while os.path.exists(f"/proc/self/task/{thread.native_id}"):
+            os.sched_yield()
+        subprocess.run([nodes[0].program, "stream", "ls", "--endpoint", nodes[0].endpoint], check=True)
+"""
+    assert " 1 passed in " in programs.run(python, "-m", "pytest", **_suite(tmp_path, source)).stdout
+    assert list((tmp_path / "tmp").iterdir()) == []
 
 
 def an_install_into_a_directory_finds_its_binary_and_can_run_a_cluster(wheel, tmp_path):
