@@ -17,7 +17,7 @@ def show(record: Record) -> None:
 def main(addresses: str, stream: str, group: str, name: str) -> None:
     # Without TLS, this example sends no credentials.
     client = Client(addresses, credentials=None if "https://" in addresses else lambda: None)
-    worker = Worker(stream, group, client=client, name=name, unpack_aggregates=False)
+    worker = Worker(stream, group, client=client, name=name)
 
     def stop(number: int, _frame: object) -> None:
         # A second signal ends a worker whose output is blocked.

@@ -115,7 +115,10 @@ def kpl_moves_while_kcl_keeps_its_subscriptions(members, balancer, tmp_path, is_
         # A short lease could end a subscription on a busy machine.
         kcl.start(java(KCL.folder(), "-DdefaultLeases=true", "Consumer", STREAM, "kcl", "worker-1"))
         kcl.wait_for(lambda: _served(members[0], "SubscribeToShard") >= SHARDS, "the subscriptions")
-        producer = kpl.start(java(KPL.folder(), f"-Djava.io.tmpdir={tmp_path}", "Producer", tls.endpoint, STREAM))
+        trusted = tmp_path / "nodes.crt"
+        trusted.write_text("".join(Path(member.data, "tls/self-signed.crt").read_text() for member in members))
+        command = java(KPL.folder(), f"-Djava.io.tmpdir={tmp_path}", "Producer", tls.endpoint, STREAM)
+        producer = kpl.start(command, AWS_CA_BUNDLE=str(trusted))
 
         def put():
             lines.append(f"key-{len(lines)} data")

@@ -23,7 +23,7 @@ func main() {
 	context.AfterFunc(ctx, stop)
 
 	client := connection.Client(os.Args[1])
-	worker := anabranch.Worker{Client: client, Stream: os.Args[2], Group: os.Args[3], Name: os.Args[4], KeepAggregates: true}
+	worker := anabranch.Worker{Client: client, Stream: os.Args[2], Group: os.Args[3], Name: os.Args[4]}
 	err := worker.Run(ctx, func(_ context.Context, record anabranch.Record) error {
 		_, err := fmt.Printf("%s %s\n", record.PartitionKey, record.Data)
 		return err

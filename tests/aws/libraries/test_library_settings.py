@@ -5,6 +5,7 @@ import shutil
 import subprocess
 import sys
 
+import clients
 import iam_roles
 import programs
 import pytest
@@ -12,7 +13,7 @@ from clients import CALL_SECONDS_MAX
 from clocks import confirm_clock, shifted_clock
 from cluster import free_address, wait_until
 from data_commands import Commands
-from python_library import library
+from python_library import aggregate, library
 
 STREAM = "app-orders"
 EXAMPLES = programs.ROOT / "examples"
@@ -85,6 +86,30 @@ def calls_without_tls_are_signed(example, server):
     assert any(line.startswith("InvalidSignatureException") for line in lines), lines
 
 
+def python_sends_basic_credentials_over_tls_only_if_it_is_not_to_sign(server):
+    def code_of_a_wrong_key(**settings):
+        keys = library.Credentials("admin", "wrong")
+        client = library.Client(
+            server.tls, credentials=keys, ca_file=server.data_dir / "tls/self-signed.crt", **settings
+        )
+        with pytest.raises(library.Error) as raised, library.Producer(STREAM, client=client) as producer:
+            producer.put("key", b"data")
+        return raised.value.code
+
+    assert code_of_a_wrong_key() == "InvalidSignatureException"
+    assert code_of_a_wrong_key(always_sign=False) == "UnrecognizedClientException"
+
+
+def the_consumer_prints_the_parts_of_an_aggregate(example, node, stream):
+    packed = aggregate([("key", None, b"first"), ("key", None, b"second")])
+    clients.kinesis(node.api).put_record(StreamName=stream, PartitionKey="key", Data=packed)
+    command = ["timeout", str(CALL_SECONDS_MAX), *example("consumer"), node.api, stream, "app", "worker"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as worker:
+        lines = [worker.stdout.readline() for _ in range(2)]
+        worker.terminate()
+    assert lines == [b"key first\n", b"key second\n"]
+
+
 def a_wrong_setting_is_named_with_its_remedy(example, server):
     assert "must be a URL such as" in _put(example, server.api.replace("http", "grpc"), ADMIN)
     assert "AWS_SECRET_ACCESS_KEY" in _put(example, server.tls, {"AWS_ACCESS_KEY_ID": "admin"})
@@ -96,7 +121,7 @@ def a_wrong_setting_is_named_with_its_remedy(example, server):
 def a_python_producer_outlives_a_session_and_a_failure_of_its_credentials_function(server, caplog):
     sessions = [iam_roles.assume(server.api, "brief"), None, iam_roles.assume(server.api, "app")]
     server.outlast_brief_sessions()
-    settings = {"ca_file": server.data_dir / "tls/self-signed.crt", "always_sign": True}
+    settings = {"ca_file": server.data_dir / "tls/self-signed.crt"}
     client = library.Client(server.tls, credentials=lambda: library.Credentials(*sessions.pop(0)), **settings)
     with library.Producer(STREAM, client=client) as producer:
         assert producer.put("key", b"data").result(CALL_SECONDS_MAX).shard_id == "shardId-000000000000"

@@ -51,7 +51,8 @@ def our_consumer_deaggregates_the_records_of_kpl(shared_node, tmp_path):
     ):
         flags = ["--group", "g", "--count", str(len(lines)), "--output", "json", "--endpoint", shared_node.api]
         consume = consumer.start([binary(), "consume", "theirs", *flags])
-        kpl = producer.start(java(KPL.folder(), f"-Djava.io.tmpdir={tmp_path}", "Producer", shared_node.tls, "theirs"))
+        command = java(KPL.folder(), f"-Djava.io.tmpdir={tmp_path}", "Producer", shared_node.tls, "theirs")
+        kpl = producer.start(command, AWS_CA_BUNDLE=str(shared_node.data_dir / "tls/self-signed.crt"))
         # KPL aggregates only after it has listed the shards.
         print(first, file=kpl.stdin, flush=True)
         producer.wait_for(consumer.lines, "the first record")

@@ -41,7 +41,8 @@ def running(shared_node, tmp_path_factory):
         for language in ("python", "node"):
             started[language].start_multilang(language, stream=language)
         for name, module in [("kpl1", KPL.folder()), ("kpl0", LIBRARIES.folder() / "kpl0")]:
-            started[name].start(java(module, f"-Djava.io.tmpdir={folder}", "Producer", shared_node.tls, READER))
+            command = java(module, f"-Djava.io.tmpdir={folder}", "Producer", shared_node.tls, READER)
+            started[name].start(command, AWS_CA_BUNDLE=str(shared_node.data_dir / "tls/self-signed.crt"))
         yield started
 
 

@@ -3,7 +3,8 @@
 //     mvn -q compile
 //     AWS_EC2_METADATA_DISABLED=true java -cp 'target/classes:target/dependency/*' Producer TLS_ENDPOINT STREAM
 //
-// It reads AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. KPL always uses TLS.
+// It reads AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. KPL always uses TLS. For a node with a self-signed
+// certificate, set AWS_CA_BUNDLE to the file tls/self-signed.crt in its data directory.
 
 import java.net.URI;
 import java.nio.charset.StandardCharsets;
@@ -33,8 +34,7 @@ public class Producer {
                 .setKinesisEndpoint(endpoint.getHost()).setKinesisPort(endpoint.getPort())
                 .setCloudwatchEndpoint(endpoint.getHost()).setCloudwatchPort(endpoint.getPort())
                 .setStsEndpoint(endpoint.getHost()).setStsPort(endpoint.getPort())
-                // Accepts a node's self-signed certificate. Remove this line if the certificate is trusted.
-                .setVerifyCertificate(false)
+                .setCaCertFile(Objects.requireNonNullElse(System.getenv("AWS_CA_BUNDLE"), ""))
                 .setMetricsUploadDelay(1000);
 
         var producer = new KinesisProducer(config);
