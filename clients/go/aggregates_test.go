@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/big"
 	"math/rand"
-	"slices"
 	"strings"
 	"testing"
 
@@ -17,7 +16,7 @@ import (
 
 type part struct{ key, explicitHashKey, data string }
 
-var allHashKeys = &pb.HashKeyRange{Start: "0", End: "340282366920938463463374607431768211455"}
+const lastHashKey = "340282366920938463463374607431768211455"
 
 func field(number byte, value string) string {
 	return string(protowire.AppendString([]byte{number<<3 | 2}, value))
@@ -41,63 +40,97 @@ func aggregate(tag string, parts ...part) []byte {
 	return sealed(message)
 }
 
-func randomParts(rng *rand.Rand) (parts []part, hashKeys []*big.Int) {
+func randomParts(rng *rand.Rand) (parts []part) {
 	for range 1 + rng.Intn(6) {
 		p := part{key: fmt.Sprint("kéy-", rng.Intn(9)), data: strings.Repeat(fmt.Sprint(rng.Int()), rng.Intn(9))}
-		digest := md5.Sum([]byte(p.key))
-		hashKey := new(big.Int).SetBytes(digest[:])
 		if rng.Intn(2) == 0 {
-			p.explicitHashKey = hashKey.Rand(rng, hashKey).String()
+			p.explicitHashKey = fmt.Sprint(rng.Uint64())
 		}
 		parts = append(parts, p)
-		hashKeys = append(hashKeys, hashKey)
 	}
-	return parts, hashKeys
+	return parts
 }
 
-func TestAShardKeepsItsOwnPartsAndNoneOfAMisroutedAtomicAggregate(t *testing.T) {
+func neverListed() []*pb.Shard {
+	panic("only an early aggregate with the tag needs the shards")
+}
+
+func TestEveryPartOfAnAggregateIsDelivered(t *testing.T) {
 	for seed := range int64(500) {
-		rng := rand.New(rand.NewSource(seed))
-		parts, hashKeys := randomParts(rng)
-		ends := []*big.Int{hashKeys[rng.Intn(len(parts))], hashKeys[rng.Intn(len(parts))]}
-		slices.SortFunc(ends, (*big.Int).Cmp)
-		shard := &pb.HashKeyRange{Start: ends[0].String(), End: ends[1].String()}
-		var own []Record
+		parts := randomParts(rand.New(rand.NewSource(seed)))
+		var all []Record
 		for index, p := range parts {
-			if ends[0].Cmp(hashKeys[index]) <= 0 && hashKeys[index].Cmp(ends[1]) <= 0 {
-				own = append(own, Record{PartitionKey: p.key, Data: []byte(p.data), SubSequenceNumber: new(uint64(index))})
-			}
+			all = append(all, Record{PartitionKey: p.key, Data: []byte(p.data), SubSequenceNumber: new(uint64(index))})
 		}
-		equal(t, unpack(Record{Data: aggregate("other", parts...)}, shard), own)
-		if len(own) < len(parts) {
-			own = nil
-		}
-		equal(t, unpack(Record{Data: aggregate("atomic", parts...)}, shard), own)
+		equal(t, unpack(Record{Data: aggregate("other", parts...)}, neverListed), all)
+	}
+}
+
+const splitSecond = 1_800_000_000
+
+func numberAt(shard, arrivalSecond int64) string {
+	number := big.NewInt(shard<<4 | 2)
+	for lowest, value := range map[uint]int64{184: 2, 148: splitSecond, 144: shard % 16, 80: 1<<63 - 1, 36: arrivalSecond} {
+		number.Or(number, new(big.Int).Lsh(big.NewInt(value), lowest))
+	}
+	return number.String()
+}
+
+func openShard(index int64, first, last string) *pb.Shard {
+	return &pb.Shard{ShardId: fmt.Sprintf("shardId-%012d", index), HashKeyRange: &pb.HashKeyRange{Start: first, End: last}}
+}
+
+func closedShard(index int64, first, last string, closedSecond int64) *pb.Shard {
+	shard := openShard(index, first, last)
+	shard.EndingSequenceNumber = new(numberAt(index, closedSecond))
+	return shard
+}
+
+func TestOnlyATaggedAggregateForAShardThatHasJustClosedIsSkipped(t *testing.T) {
+	own := openShard(10, "0", "8")
+	parent := closedShard(9, "0", "9", splitSecond)
+	partsOf := func(tag string, arrivalSecond int64, listShards func() []*pb.Shard) int {
+		data := aggregate(tag, part{"key", "9", "a"}, part{"key", "5", "b"})
+		return len(unpack(Record{Data: data, ShardID: own.ShardId, SequenceNumber: numberAt(10, arrivalSecond)}, listShards))
+	}
+	equal(t, partsOf("atomic", splitSecond+120, func() []*pb.Shard { return []*pb.Shard{parent, own} }), 0)
+	equal(t, partsOf("atomic", splitSecond+121, neverListed), 2)
+	equal(t, partsOf("other", splitSecond, neverListed), 2)
+
+	for reason, shards := range map[string][]*pb.Shard{
+		"its shard has all its keys":          {parent, openShard(10, "0", "9")},
+		"the stream was never resharded":      {openShard(9, "0", "9"), own},
+		"the parent lacked a key too":         {closedShard(9, "6", "9", splitSecond), own},
+		"that ancestor closed long ago":       {closedShard(9, "0", "9", splitSecond-121), own},
+		"that shard is a descendant":          {own, closedShard(11, "0", "9", splitSecond)},
+		"that shard is no ancestor":           {closedShard(9, "5", "9", splitSecond), openShard(10, "0", "4")},
+		"the listing has not found its shard": {parent},
+	} {
+		t.Run(reason, func(t *testing.T) { equal(t, partsOf("atomic", splitSecond, func() []*pb.Shard { return shards }), 2) })
 	}
 }
 
 func staysWhole(t *testing.T, data []byte) {
 	t.Helper()
-	equal(t, unpack(Record{Data: data}, allHashKeys), []Record{{Data: data}})
+	equal(t, unpack(Record{Data: data}, neverListed), []Record{{Data: data}})
 }
 
 func TestCorruptBytesStayWholeAndNeverPanicEvenWithARightDigest(t *testing.T) {
 	for seed := range int64(2000) {
 		rng := rand.New(rand.NewSource(seed))
-		parts, _ := randomParts(rng)
-		data := aggregate("other", parts...)
+		data := aggregate("other", randomParts(rng)...)
 		staysWhole(t, data[:rng.Intn(len(data))])
 		data[rng.Intn(len(data))] ^= byte(1 + rng.Intn(255))
 		staysWhole(t, data)
 		data = sealed(string(data[4 : len(data)-md5.Size]))
-		for _, record := range unpack(Record{Data: data}, allHashKeys) {
+		for _, record := range unpack(Record{Data: data}, neverListed) {
 			equal(t, bytes.Contains(data, record.Data), true)
 		}
 	}
 }
 
 func TestAnAggregateWithAnInvalidPartStaysWhole(t *testing.T) {
-	for _, hashKey := range []string{"-1", allHashKeys.End + "0", "ten"} {
+	for _, hashKey := range []string{"-1", lastHashKey + "0", "ten"} {
 		staysWhole(t, aggregate("other", part{key: "good"}, part{key: "bad", explicitHashKey: hashKey}))
 	}
 	// Without data, without a key, and with a key that the table lacks.

@@ -10,8 +10,6 @@ import (
 	pb "anabranch/anabranchv1"
 )
 
-const listingsMax = 6
-
 // deliver leaves a failure of the application's code in handlerErr.
 func (m *membership) deliver(ctx context.Context, l *lease, next work) error {
 	m.puts.isDelivering.Store(true)
@@ -90,44 +88,52 @@ func (m *membership) reportGap(gap Gap) error {
 	return nil
 }
 
-func (m *membership) records(ctx context.Context, l *lease, stored []*pb.Record) ([]Record, error) {
+func (m *membership) records(ctx context.Context, l *lease, stored []*pb.Record) []Record {
 	records := make([]Record, 0, len(stored))
+	listShards := func() []*pb.Shard { return m.listShards(ctx, l.Lease.ShardId) }
 	for _, s := range stored {
 		record := Record{s.PartitionKey, s.Data, l.Lease.ShardId, s.SequenceNumber, nil, s.Arrival.AsTime(), l.Lease.Epoch}
 		if m.KeepAggregates || !bytes.HasPrefix(s.Data, aggregateMagic) {
 			records = append(records, record)
-		} else if err := m.retry(ctx, func(ctx context.Context) error { return m.findHashKeys(ctx, l) }); err != nil {
-			return nil, err
 		} else {
-			records = append(records, unpack(record, l.hashKeys)...)
+			records = append(records, unpack(record, listShards)...)
 		}
 	}
 	isProcessed := func(r Record) bool {
 		return !m.KeepAggregates && r.SequenceNumber == l.Checkpoint.GetSequenceNumber() &&
 			(r.SubSequenceNumber == nil || *r.SubSequenceNumber <= l.Checkpoint.GetSubSequenceNumber())
 	}
-	return slices.DeleteFunc(records, isProcessed), nil
+	return slices.DeleteFunc(records, isProcessed)
 }
 
-// findHashKeys lists repeatedly, because a node may not know a new shard yet. One that stays missing has expired.
-func (m *membership) findHashKeys(ctx context.Context, l *lease) error {
-	for listings := 1; l.hashKeys == nil; listings++ {
-		request := &pb.ListShardsRequest{Stream: m.request.Group.Stream, MaxResults: new(uint32(1))}
-		var number uint64
-		if fmt.Sscanf(l.Lease.ShardId, "shardId-%d", &number); number > 0 {
-			after := &pb.ShardFilter_AfterShardId{AfterShardId: fmt.Sprintf("shardId-%012d", number-1)}
-			request.Filter = &pb.ShardFilter{Filter: after}
+// listShards lists them at most once for shardID. A worker also runs without that right.
+func (m *membership) listShards(ctx context.Context, shardID string) []*pb.Shard {
+	if !slices.Contains(m.listedIDs, shardID) {
+		if err := m.retry(ctx, m.readShardPages); err != nil && ctx.Err() == nil {
+			m.Client.Logger.Warn("cannot list the shards, so records of a reshard may repeat", "shard", shardID, "cause", err)
 		}
-		switch listed, err := pb.NewStreamsClient(m).ListShards(ctx, request); {
-		case err != nil:
+		m.listedIDs = append(m.listedIDs, shardID)
+	}
+	return m.shards
+}
+
+func (m *membership) readShardPages(ctx context.Context) error {
+	var shards []*pb.Shard
+	for request := (&pb.ListShardsRequest{Stream: m.request.Group.Stream}); ; {
+		page, err := pb.NewStreamsClient(m).ListShards(ctx, request)
+		if err != nil {
 			return err
-		case len(listed.Shards) > 0 && listed.Shards[0].ShardId == l.Lease.ShardId:
-			l.hashKeys = listed.Shards[0].HashKeyRange
-		case listings == listingsMax:
-			l.hashKeys = &pb.HashKeyRange{Start: "0", End: "340282366920938463463374607431768211455"}
-		default:
-			pause(ctx, listings)
 		}
+		if shards = append(shards, page.Shards...); page.NextToken == nil {
+			break
+		}
+		request = &pb.ListShardsRequest{NextToken: page.NextToken}
+	}
+
+	m.shards = shards
+	m.listedIDs = nil
+	for _, shard := range shards {
+		m.listedIDs = append(m.listedIDs, shard.ShardId)
 	}
 	return nil
 }

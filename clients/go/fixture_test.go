@@ -56,7 +56,7 @@ func newFixture(t *testing.T, shards uint32) fixture {
 // put writes to the last shard.
 func (f fixture) put(datas ...string) {
 	for _, data := range datas {
-		entry := &pb.PutEntry{PartitionKey: "key", ExplicitHashKey: &allHashKeys.End, Data: []byte(data)}
+		entry := &pb.PutEntry{PartitionKey: "key", ExplicitHashKey: new(lastHashKey), Data: []byte(data)}
 		must(pb.NewRecordsClient(f.conn).PutRecord(f.ctx, &pb.PutRecordRequest{Stream: streamRef(f.stream), Entry: entry}))
 	}
 }

@@ -16,8 +16,7 @@ type heldPosition struct {
 
 type lease struct {
 	*pb.ConsumeResponse_Granted
-	hashKeys *pb.HashKeyRange
-	saving   sync.Mutex // The server rejects a checkpoint that a later one has overtaken.
+	saving sync.Mutex // The server rejects a checkpoint that a later one has overtaken.
 
 	// The keeper's mutex guards the rest.
 	confirmedAt                      time.Time // The grant confirms nothing, because it may have waited in a buffer.

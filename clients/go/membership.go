@@ -32,6 +32,8 @@ type membership struct {
 	expiryCheckedAt time.Time
 	patience        patience
 	crawl           crawlWatch
+	shards          []*pb.Shard
+	listedIDs       []string // Those of shards, and those that a listing has not found.
 }
 
 func (m *membership) stayJoined(ctx context.Context) error {
@@ -128,12 +130,10 @@ func (m *membership) accept(ctx context.Context, next event, waiting *backlog) e
 		m.locked(func() { m.leases[event.Granted.Lease.Epoch] = &lease{ConsumeResponse_Granted: event.Granted} })
 	case *pb.ConsumeResponse_Records_:
 		l := m.leases[event.Records.Lease.Epoch]
-		records, err := m.records(ctx, l, event.Records.Records)
-		if len(records) > 0 {
+		if records := m.records(ctx, l, event.Records.Records); len(records) > 0 {
 			end := &pb.RecordPosition{SequenceNumber: records[len(records)-1].SequenceNumber}
 			waiting.add(l, work{records: records, end: end, readAt: next.readAt})
 		}
-		return err
 	case *pb.ConsumeResponse_Trimmed_:
 		gap := Gap{event.Trimmed.Lease.ShardId, event.Trimmed.Gap.LastSequenceNumber, event.Trimmed.Gap.LastArrival.AsTime()}
 		end := &pb.RecordPosition{SequenceNumber: gap.LastSequenceNumber}

@@ -19,9 +19,9 @@ func (f fixture) memberCount() uint32 {
 
 func TestTheNextWorkerContinuesAtTheFailedBatchInsideAnAggregate(t *testing.T) {
 	f := newFixture(t, 2)
-	parts := []part{{"key", "0", "misrouted"}}
+	var parts []part
 	for _, data := range []string{"0", "1", "2", "3", "4"} {
-		parts = append(parts, part{"key", allHashKeys.End, data})
+		parts = append(parts, part{"key", data, data})
 	}
 	packed := string(aggregate("other", parts...))
 	f.put(packed, "end")

@@ -29,7 +29,6 @@ class Lease:
     def __init__(self, granted: pb.ConsumeResponse.Granted) -> None:
         self.id = granted.lease
         self.start = granted.checkpoint
-        self.hash_keys: range | None = None
         # The grant confirms nothing, because it may have waited in a buffer.
         self.confirmed_at = -math.inf
         self.release = pb.RELEASE_UNSPECIFIED

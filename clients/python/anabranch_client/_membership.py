@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 
 import grpc
 
-from ._aggregates import ALL_HASH_KEYS, MAGIC, unpack
+from ._aggregates import MAGIC, unpack
 from ._backlog import Backlog, Delivery
 from ._batch_size import BatchSize
 from ._client import Client
@@ -19,8 +19,8 @@ from ._keeper import Keeper
 from ._lease import Lease
 from ._link import Link
 from ._records import Gap, Record
+from .v1 import common_pb2, records_pb2, streams_pb2
 from .v1 import consumer_groups_pb2 as pb
-from .v1 import records_pb2, streams_pb2
 from .v1.streams_pb2_grpc import StreamsStub
 
 # A lossy path passes keepalive pings, and so does a proxy whose node is frozen. A late heartbeat therefore ends the
@@ -33,7 +33,6 @@ _EVICTIONS_MAX = 3
 _STABLE_SECONDS = 60
 _SHORTEST_RETENTION_MS = 3_600_000
 _EXPIRY_CHECK_SECONDS = 60
-_LISTINGS_MAX = 6
 
 
 class Membership:
@@ -47,6 +46,8 @@ class Membership:
         self._evictions = 0
         self._patient_until = -math.inf
         self._crawl = CrawlWatch()
+        self._shards: list[common_pb2.Shard] = []
+        self._listed_ids: set[str] = set()
 
     def stop(self) -> None:
         self.keeper.is_stopping = True
@@ -201,7 +202,7 @@ class Membership:
                 arrival_seconds = seconds
                 arrival = datetime.fromtimestamp(seconds, UTC)
 
-            parts = unpack(data, self._hash_keys(lease)) if unpacks and data.startswith(MAGIC) else None
+            parts = unpack(data, shard_id, number, self._list_shards) if unpacks and data.startswith(MAGIC) else None
             if parts is not None:
                 for index, key, part in parts:
                     if number != resumed or index > lease.start.sub_sequence_number:
@@ -211,18 +212,24 @@ class Membership:
                 records.append(tuple.__new__(Record, fields))
         return records
 
-    def _hash_keys(self, lease: Lease) -> range:
-        lease.hash_keys = lease.hash_keys or self._list_hash_keys(lease.id.shard_id)
-        return lease.hash_keys
+    def _list_shards(self, shard_id: str) -> list[common_pb2.Shard]:
+        """Lists them at most once for `shard_id`. A worker also runs without that right."""
+        if shard_id not in self._listed_ids:
+            try:
+                self._shards = self.keeper.retry(self._read_shard_pages)
+                self._listed_ids = {shard.shard_id for shard in self._shards}
+            except Error as error:
+                if not self.keeper.is_stopping:
+                    log.warning("cannot list the shards, so records of a reshard may repeat in %s: %s", shard_id, error)
+            self._listed_ids.add(shard_id)
+        return self._shards
 
-    def _list_hash_keys(self, shard_id: str) -> range:
-        request = streams_pb2.ListShardsRequest(stream=self._request.group.stream, max_results=1)
-        if number := int(shard_id.removeprefix("shardId-")):
-            request.filter.after_shard_id = f"shardId-{number - 1:012}"
-        # A node may not know a new shard yet. One that stays missing has expired.
-        for listings in range(_LISTINGS_MAX):
-            for shard in self.keeper.retry(lambda: self.keeper.call("ListShards", request, StreamsStub)).shards:
-                if shard.shard_id == shard_id:
-                    return range(int(shard.hash_key_range.start), int(shard.hash_key_range.end) + 1)
-            pause(listings)
-        return ALL_HASH_KEYS
+    def _read_shard_pages(self) -> list[common_pb2.Shard]:
+        shards: list[common_pb2.Shard] = []
+        request = streams_pb2.ListShardsRequest(stream=self._request.group.stream)
+        while True:
+            page = self.keeper.call("ListShards", request, StreamsStub)
+            shards += page.shards
+            if not page.next_token:
+                return shards
+            request = streams_pb2.ListShardsRequest(next_token=page.next_token)

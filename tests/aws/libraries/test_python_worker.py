@@ -68,13 +68,6 @@ def the_next_worker_continues_at_the_failed_batch_inside_an_aggregate(node, clie
     assert not caplog.records
 
 
-def a_child_shard_drops_the_parts_outside_its_hash_keys(client, stream, shard, worker):
-    client.split_shard(StreamName=stream, ShardToSplit=shard, NewStartingHashKey="100")
-    client.get_waiter("stream_exists").wait(StreamName=stream, WaiterConfig={"Delay": 0.05, "MaxAttempts": 1000})
-    _put(client, stream, aggregate([("key", 99, b"misrouted"), ("key", 100, b"end")]), ExplicitHashKey="100")
-    assert _batches(worker()) == [[b"end"]]
-
-
 def a_batch_that_outlasts_its_lease_is_reported_and_returns_in_smaller_ones(node, client, stream, worker, caplog):
     _put(client, stream, b"0", b"1", b"end")
 
