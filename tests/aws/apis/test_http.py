@@ -228,3 +228,14 @@ def boto3_does_not_take_a_response_that_was_cut_for_a_success(node, client, stre
         with pytest.raises(ConnectionClosedError):
             clients.kinesis(f"http://127.0.0.1:{listener.getsockname()[1]}").get_records(ShardIterator=iterator)
         relay.result()
+
+
+def botocore_behind_a_proxy_with_http2_gets_a_large_response_without_a_length(node, client, stream):
+    shard = client.put_record(StreamName=stream, PartitionKey="k", Data=bytes(100_000))["ShardId"]
+    body = json.dumps({"ShardIterator": reading.iterator(client, stream, shard)}).encode()
+    headers = clients.signed_headers(node.api, body, clients.target("GetRecords"), "kinesis")
+    with httpx.Client(base_url=node.api, http1=False, http2=True, trust_env=False) as proxy:
+        for agent, has_length in [("Boto3/1.40 Botocore/1.40", False), ("aws-sdk-java/2", True)]:
+            response = proxy.post("/", content=body, headers={**headers, "User-Agent": agent})
+            assert len(response.json()["Records"]) == 1
+            assert ("content-length" in response.headers) == has_length

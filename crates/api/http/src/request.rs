@@ -19,7 +19,7 @@ use anabranch_telemetry::fields::SPAN_KIND;
 use anabranch_telemetry::{continue_trace, keep_if_traced, record_response};
 use anabranch_types::{Region, RequestId};
 use bytes::Bytes;
-use http::header::{CONNECTION, CONTENT_LENGTH, DATE, EXPECT, ORIGIN, TRANSFER_ENCODING};
+use http::header::{CONNECTION, CONTENT_LENGTH, DATE, EXPECT, ORIGIN};
 use http::request::Parts;
 use http::{HeaderValue, Method, Response, StatusCode, Version};
 use http_body_util::Either;
@@ -147,7 +147,6 @@ impl HttpServer {
         *response.headers_mut() = reply.headers;
         if is_chunked {
             response.headers_mut().remove(CONTENT_LENGTH);
-            response.headers_mut().insert(TRANSFER_ENCODING, HeaderValue::from_static("chunked"));
         }
         if head.version < Version::HTTP_2 && !is_body_consumed {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
@@ -225,6 +224,7 @@ impl HttpServer {
                 region: self.options.region.clone().unwrap_or_else(|| Region::parse("us-east-1").expect("a region")),
                 deadline: self.env.clock.monotonic() + self.options.timeouts.request,
                 numbering: Numbering::None,
+                spans: std::collections::BTreeMap::new(),
                 stream_uid: None,
                 send_window: None,
             };
@@ -310,6 +310,7 @@ impl HttpServer {
             region,
             deadline: self.env.clock.monotonic() + timeout,
             numbering: Numbering::None,
+            spans: std::collections::BTreeMap::new(),
             stream_uid: None,
             send_window: Some(connection.send_window.clone()),
         };

@@ -42,8 +42,10 @@ pub(crate) fn full_body(bytes: Bytes) -> ResponseBody {
 ///
 /// botocore does not check a body against `Content-Length`. It returns a cut response as a success without fields, which
 /// a reader takes for the end of its shard. A small response is written whole or not at all.
+///
+/// A proxy that calls with HTTP/2 passes on the length if there is one, and otherwise uses chunks. HTTP/1.0 has none.
 pub(crate) fn needs_chunks(request: &Parts, bytes: usize) -> bool {
     let is_botocore = |agent: &str| agent.contains("Botocore/") || agent.starts_with("aws-cli/");
     let agent = || request.headers.get(USER_AGENT).and_then(|agent| agent.to_str().ok());
-    bytes > SMALL_RESPONSE_BYTES && request.version == Version::HTTP_11 && agent().is_some_and(is_botocore)
+    bytes > SMALL_RESPONSE_BYTES && request.version >= Version::HTTP_11 && agent().is_some_and(is_botocore)
 }

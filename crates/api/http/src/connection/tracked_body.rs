@@ -51,8 +51,9 @@ impl Body for TrackedBody {
         self.body.is_end_stream()
     }
 
+    /// A buffered response sets `Content-Length` itself, or omits it on purpose.
     fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
+        if matches!(self.body, Either::Left(_)) { SizeHint::default() } else { self.body.size_hint() }
     }
 }
 
