@@ -53,13 +53,13 @@ fn main() -> ExitCode {
 
 fn execute(command: Command) -> anyhow::Result<()> {
     match command {
-        Command::Dev(args) => match args.nodes {
-            Some(nodes) => commands::dev_cluster::run(&args, nodes),
-            None => {
-                parent::end_with_parent()?;
-                commands::serve::serve(&commands::config::of_dev(*args)?)
+        Command::Dev(args) => {
+            parent::end_with_parent(args.ephemeral)?;
+            match args.nodes {
+                Some(nodes) => commands::dev_cluster::run(&args, nodes),
+                None => commands::serve::serve(&commands::config::of_dev(*args)?),
             }
-        },
+        }
         Command::Server(args) => commands::serve::serve(&commands::config::of_server(args)?),
         Command::Client(command) => Ok(anabranch_cli::run(*command)?),
         Command::Completions { shell } => commands::completions::completions(shell),

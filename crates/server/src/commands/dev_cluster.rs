@@ -42,7 +42,6 @@ pub fn run(args: &DevArgs, nodes: u8) -> anyhow::Result<()> {
         anyhow::bail!(shortage);
     }
 
-    // Children must be spawned on this thread, because it exits last (see `Child::spawn`).
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let env = Env::system();
     let result = runtime.block_on(async {
