@@ -96,7 +96,7 @@ def an_http_request_continues_the_callers_trace_and_a_clients_error_fails_no_spa
     request = collector.ancestry(put)[-1]
     assert (request.name, request.parent, request.kind, request.error) == (PUT, CALLER_SPAN, SERVER, None)
     [rejected] = collector.named(PUT, bad)
-    assert rejected.attributes["rpc.response.status_code"] == "ResourceNotFoundException"
+    assert rejected.attributes["rpc.status_code"] == "ResourceNotFoundException"
     assert [span for span in collector.spans if span.error or "error.type" in span.attributes] == []
     assert [span.parent for span in collector.named(PUT) if span.trace not in (good, bad)] == [""]
     assert request.resource["service.name"] == "broker"
@@ -127,7 +127,7 @@ def a_grpc_call_continues_the_callers_trace_and_only_a_servers_error_fails_it(st
     call = collector.ancestry(collector.named("storage.read", streamed)[0])[-1]
     assert (call.name, call.parent, call.kind, call.error) == (f"{RECORDS}/Follow", CALLER_SPAN, SERVER, None)
     [rejected] = collector.named(f"{RECORDS}/PutRecord", bad)
-    assert (rejected.error, rejected.attributes["rpc.response.status_code"]) == (None, "NOT_FOUND")
+    assert (rejected.error, rejected.attributes["rpc.status_code"]) == (None, "NOT_FOUND")
     [failed] = collector.named("grpc", unknown)
     assert (failed.error, failed.attributes["error.type"]) == ("UNIMPLEMENTED", "UNIMPLEMENTED")
     assert failed.attributes["rpc.method"] == "_OTHER"
@@ -171,7 +171,7 @@ def a_request_has_the_name_and_the_attributes_of_the_conventions(start_node, col
     assert write.attributes == {
         "rpc.system.name": "aws-api",
         "rpc.method": "Kinesis/PutRecords",
-        "rpc.response.status_code": "ok",
+        "rpc.status_code": "ok",
         "client.address": "127.0.0.1",
         "messaging.system": "anabranch",
         "messaging.destination.name": STREAM,

@@ -95,7 +95,7 @@ pub fn record_stream(stream: &impl Display, batch_records: Option<usize>) {
 
 /// Records the `code` of a response. The span fails only if the server is at fault.
 pub fn record_response(span: &Span, code: &'static str, is_server_error: bool) {
-    if_sampled(span, |exported| exported.set_attribute(KeyValue::new("rpc.response.status_code", code)));
+    if_sampled(span, |exported| exported.set_attribute(KeyValue::new("rpc.status_code", code)));
     if is_server_error {
         record_failure(span, code, code);
     }
