@@ -646,7 +646,9 @@ type ConsumeResponse_Records_ struct {
 }
 
 type ConsumeResponse_Revoked struct {
-	// No more records follow under this lease. Call Checkpoint with RELEASE_HAND_OVER within the lease time.
+	// No more records follow under this lease. Call Checkpoint with RELEASE_HAND_OVER within the lease time. Any other
+	// checkpoint of this lease, also an empty one, starts that time again. The limit is 300 s after the revocation, or
+	// the lease time if that is longer.
 	Revoked *Lease `protobuf:"bytes,4,opt,name=revoked,proto3,oneof"`
 }
 
@@ -801,7 +803,10 @@ func (x *CheckpointResponse) GetRevoked() bool {
 type RenewRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The worker.
-	Worker        *Worker `protobuf:"bytes,1,opt,name=worker,proto3" json:"worker,omitempty"`
+	Worker *Worker `protobuf:"bytes,1,opt,name=worker,proto3" json:"worker,omitempty"`
+	// Raises the limit of the handovers that now wait for this worker, up to 1 h. Only checkpoints extend a handover. While
+	// a node of 0.7.0 is in the cluster, a call with this field may fail, so do not renew with it alone.
+	HandoverTime  *durationpb.Duration `protobuf:"bytes,2,opt,name=handover_time,json=handoverTime,proto3" json:"handover_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -839,6 +844,13 @@ func (*RenewRequest) Descriptor() ([]byte, []int) {
 func (x *RenewRequest) GetWorker() *Worker {
 	if x != nil {
 		return x.Worker
+	}
+	return nil
+}
+
+func (x *RenewRequest) GetHandoverTime() *durationpb.Duration {
+	if x != nil {
+		return x.HandoverTime
 	}
 	return nil
 }
@@ -2061,9 +2073,10 @@ const file_anabranch_client_v1_consumer_groups_proto_rawDesc = "" +
 	"\bposition\x18\x02 \x01(\v2#.anabranch_client.v1.RecordPositionR\bposition\x126\n" +
 	"\arelease\x18\x03 \x01(\x0e2\x1c.anabranch_client.v1.ReleaseR\arelease\".\n" +
 	"\x12CheckpointResponse\x12\x18\n" +
-	"\arevoked\x18\x01 \x01(\bR\arevoked\"C\n" +
+	"\arevoked\x18\x01 \x01(\bR\arevoked\"\x83\x01\n" +
 	"\fRenewRequest\x123\n" +
-	"\x06worker\x18\x01 \x01(\v2\x1b.anabranch_client.v1.WorkerR\x06worker\"\x0f\n" +
+	"\x06worker\x18\x01 \x01(\v2\x1b.anabranch_client.v1.WorkerR\x06worker\x12>\n" +
+	"\rhandover_time\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\fhandoverTime\"\x0f\n" +
 	"\rRenewResponse\"C\n" +
 	"\fLeaveRequest\x123\n" +
 	"\x06worker\x18\x01 \x01(\v2\x1b.anabranch_client.v1.WorkerR\x06worker\"\x0f\n" +
@@ -2206,57 +2219,58 @@ var file_anabranch_client_v1_consumer_groups_proto_depIdxs = []int32{
 	5,  // 16: anabranch_client.v1.CheckpointRequest.position:type_name -> anabranch_client.v1.RecordPosition
 	0,  // 17: anabranch_client.v1.CheckpointRequest.release:type_name -> anabranch_client.v1.Release
 	3,  // 18: anabranch_client.v1.RenewRequest.worker:type_name -> anabranch_client.v1.Worker
-	3,  // 19: anabranch_client.v1.LeaveRequest.worker:type_name -> anabranch_client.v1.Worker
-	32, // 20: anabranch_client.v1.ListConsumerGroupsRequest.stream:type_name -> anabranch_client.v1.StreamRef
-	29, // 21: anabranch_client.v1.ListConsumerGroupsResponse.groups:type_name -> anabranch_client.v1.ListConsumerGroupsResponse.Group
-	1,  // 22: anabranch_client.v1.DescribeConsumerGroupRequest.group:type_name -> anabranch_client.v1.GroupRef
-	34, // 23: anabranch_client.v1.DescribeConsumerGroupResponse.lease_time:type_name -> google.protobuf.Duration
-	31, // 24: anabranch_client.v1.DescribeConsumerGroupResponse.shards:type_name -> anabranch_client.v1.DescribeConsumerGroupResponse.ShardProgress
-	30, // 25: anabranch_client.v1.DescribeConsumerGroupResponse.gaps:type_name -> anabranch_client.v1.DescribeConsumerGroupResponse.ExpiryGap
-	34, // 26: anabranch_client.v1.DescribeConsumerGroupResponse.delayed_time_left:type_name -> google.protobuf.Duration
-	1,  // 27: anabranch_client.v1.ResetConsumerGroupRequest.group:type_name -> anabranch_client.v1.GroupRef
-	2,  // 28: anabranch_client.v1.ResetConsumerGroupRequest.start:type_name -> anabranch_client.v1.GroupStart
-	1,  // 29: anabranch_client.v1.ResetKclApplicationRequest.group:type_name -> anabranch_client.v1.GroupRef
-	2,  // 30: anabranch_client.v1.ResetKclApplicationRequest.start:type_name -> anabranch_client.v1.GroupStart
-	1,  // 31: anabranch_client.v1.DeleteConsumerGroupRequest.group:type_name -> anabranch_client.v1.GroupRef
-	4,  // 32: anabranch_client.v1.ConsumeResponse.Trimmed.lease:type_name -> anabranch_client.v1.Lease
-	35, // 33: anabranch_client.v1.ConsumeResponse.Trimmed.gap:type_name -> anabranch_client.v1.TrimGap
-	3,  // 34: anabranch_client.v1.ConsumeResponse.Heartbeat.worker:type_name -> anabranch_client.v1.Worker
-	34, // 35: anabranch_client.v1.ConsumeResponse.Heartbeat.lease_time:type_name -> google.protobuf.Duration
-	4,  // 36: anabranch_client.v1.ConsumeResponse.Granted.lease:type_name -> anabranch_client.v1.Lease
-	5,  // 37: anabranch_client.v1.ConsumeResponse.Granted.checkpoint:type_name -> anabranch_client.v1.RecordPosition
-	4,  // 38: anabranch_client.v1.ConsumeResponse.Records.lease:type_name -> anabranch_client.v1.Lease
-	36, // 39: anabranch_client.v1.ConsumeResponse.Records.records:type_name -> anabranch_client.v1.Record
-	37, // 40: anabranch_client.v1.ConsumeResponse.Records.packed:type_name -> anabranch_client.v1.PackedRecords
-	4,  // 41: anabranch_client.v1.ConsumeResponse.Unreadable.lease:type_name -> anabranch_client.v1.Lease
-	38, // 42: anabranch_client.v1.ConsumeResponse.Unreadable.error:type_name -> anabranch_client.v1.Error
-	33, // 43: anabranch_client.v1.DescribeConsumerGroupResponse.ExpiryGap.start:type_name -> google.protobuf.Timestamp
-	33, // 44: anabranch_client.v1.DescribeConsumerGroupResponse.ExpiryGap.end:type_name -> google.protobuf.Timestamp
-	5,  // 45: anabranch_client.v1.DescribeConsumerGroupResponse.ShardProgress.checkpoint:type_name -> anabranch_client.v1.RecordPosition
-	34, // 46: anabranch_client.v1.DescribeConsumerGroupResponse.ShardProgress.lag:type_name -> google.protobuf.Duration
-	6,  // 47: anabranch_client.v1.ConsumerGroups.Consume:input_type -> anabranch_client.v1.ConsumeRequest
-	8,  // 48: anabranch_client.v1.ConsumerGroups.Checkpoint:input_type -> anabranch_client.v1.CheckpointRequest
-	10, // 49: anabranch_client.v1.ConsumerGroups.Renew:input_type -> anabranch_client.v1.RenewRequest
-	12, // 50: anabranch_client.v1.ConsumerGroups.Leave:input_type -> anabranch_client.v1.LeaveRequest
-	14, // 51: anabranch_client.v1.ConsumerGroups.ListConsumerGroups:input_type -> anabranch_client.v1.ListConsumerGroupsRequest
-	16, // 52: anabranch_client.v1.ConsumerGroups.DescribeConsumerGroup:input_type -> anabranch_client.v1.DescribeConsumerGroupRequest
-	18, // 53: anabranch_client.v1.ConsumerGroups.ResetConsumerGroup:input_type -> anabranch_client.v1.ResetConsumerGroupRequest
-	20, // 54: anabranch_client.v1.ConsumerGroups.ResetKclApplication:input_type -> anabranch_client.v1.ResetKclApplicationRequest
-	22, // 55: anabranch_client.v1.ConsumerGroups.DeleteConsumerGroup:input_type -> anabranch_client.v1.DeleteConsumerGroupRequest
-	7,  // 56: anabranch_client.v1.ConsumerGroups.Consume:output_type -> anabranch_client.v1.ConsumeResponse
-	9,  // 57: anabranch_client.v1.ConsumerGroups.Checkpoint:output_type -> anabranch_client.v1.CheckpointResponse
-	11, // 58: anabranch_client.v1.ConsumerGroups.Renew:output_type -> anabranch_client.v1.RenewResponse
-	13, // 59: anabranch_client.v1.ConsumerGroups.Leave:output_type -> anabranch_client.v1.LeaveResponse
-	15, // 60: anabranch_client.v1.ConsumerGroups.ListConsumerGroups:output_type -> anabranch_client.v1.ListConsumerGroupsResponse
-	17, // 61: anabranch_client.v1.ConsumerGroups.DescribeConsumerGroup:output_type -> anabranch_client.v1.DescribeConsumerGroupResponse
-	19, // 62: anabranch_client.v1.ConsumerGroups.ResetConsumerGroup:output_type -> anabranch_client.v1.ResetConsumerGroupResponse
-	21, // 63: anabranch_client.v1.ConsumerGroups.ResetKclApplication:output_type -> anabranch_client.v1.ResetKclApplicationResponse
-	23, // 64: anabranch_client.v1.ConsumerGroups.DeleteConsumerGroup:output_type -> anabranch_client.v1.DeleteConsumerGroupResponse
-	56, // [56:65] is the sub-list for method output_type
-	47, // [47:56] is the sub-list for method input_type
-	47, // [47:47] is the sub-list for extension type_name
-	47, // [47:47] is the sub-list for extension extendee
-	0,  // [0:47] is the sub-list for field type_name
+	34, // 19: anabranch_client.v1.RenewRequest.handover_time:type_name -> google.protobuf.Duration
+	3,  // 20: anabranch_client.v1.LeaveRequest.worker:type_name -> anabranch_client.v1.Worker
+	32, // 21: anabranch_client.v1.ListConsumerGroupsRequest.stream:type_name -> anabranch_client.v1.StreamRef
+	29, // 22: anabranch_client.v1.ListConsumerGroupsResponse.groups:type_name -> anabranch_client.v1.ListConsumerGroupsResponse.Group
+	1,  // 23: anabranch_client.v1.DescribeConsumerGroupRequest.group:type_name -> anabranch_client.v1.GroupRef
+	34, // 24: anabranch_client.v1.DescribeConsumerGroupResponse.lease_time:type_name -> google.protobuf.Duration
+	31, // 25: anabranch_client.v1.DescribeConsumerGroupResponse.shards:type_name -> anabranch_client.v1.DescribeConsumerGroupResponse.ShardProgress
+	30, // 26: anabranch_client.v1.DescribeConsumerGroupResponse.gaps:type_name -> anabranch_client.v1.DescribeConsumerGroupResponse.ExpiryGap
+	34, // 27: anabranch_client.v1.DescribeConsumerGroupResponse.delayed_time_left:type_name -> google.protobuf.Duration
+	1,  // 28: anabranch_client.v1.ResetConsumerGroupRequest.group:type_name -> anabranch_client.v1.GroupRef
+	2,  // 29: anabranch_client.v1.ResetConsumerGroupRequest.start:type_name -> anabranch_client.v1.GroupStart
+	1,  // 30: anabranch_client.v1.ResetKclApplicationRequest.group:type_name -> anabranch_client.v1.GroupRef
+	2,  // 31: anabranch_client.v1.ResetKclApplicationRequest.start:type_name -> anabranch_client.v1.GroupStart
+	1,  // 32: anabranch_client.v1.DeleteConsumerGroupRequest.group:type_name -> anabranch_client.v1.GroupRef
+	4,  // 33: anabranch_client.v1.ConsumeResponse.Trimmed.lease:type_name -> anabranch_client.v1.Lease
+	35, // 34: anabranch_client.v1.ConsumeResponse.Trimmed.gap:type_name -> anabranch_client.v1.TrimGap
+	3,  // 35: anabranch_client.v1.ConsumeResponse.Heartbeat.worker:type_name -> anabranch_client.v1.Worker
+	34, // 36: anabranch_client.v1.ConsumeResponse.Heartbeat.lease_time:type_name -> google.protobuf.Duration
+	4,  // 37: anabranch_client.v1.ConsumeResponse.Granted.lease:type_name -> anabranch_client.v1.Lease
+	5,  // 38: anabranch_client.v1.ConsumeResponse.Granted.checkpoint:type_name -> anabranch_client.v1.RecordPosition
+	4,  // 39: anabranch_client.v1.ConsumeResponse.Records.lease:type_name -> anabranch_client.v1.Lease
+	36, // 40: anabranch_client.v1.ConsumeResponse.Records.records:type_name -> anabranch_client.v1.Record
+	37, // 41: anabranch_client.v1.ConsumeResponse.Records.packed:type_name -> anabranch_client.v1.PackedRecords
+	4,  // 42: anabranch_client.v1.ConsumeResponse.Unreadable.lease:type_name -> anabranch_client.v1.Lease
+	38, // 43: anabranch_client.v1.ConsumeResponse.Unreadable.error:type_name -> anabranch_client.v1.Error
+	33, // 44: anabranch_client.v1.DescribeConsumerGroupResponse.ExpiryGap.start:type_name -> google.protobuf.Timestamp
+	33, // 45: anabranch_client.v1.DescribeConsumerGroupResponse.ExpiryGap.end:type_name -> google.protobuf.Timestamp
+	5,  // 46: anabranch_client.v1.DescribeConsumerGroupResponse.ShardProgress.checkpoint:type_name -> anabranch_client.v1.RecordPosition
+	34, // 47: anabranch_client.v1.DescribeConsumerGroupResponse.ShardProgress.lag:type_name -> google.protobuf.Duration
+	6,  // 48: anabranch_client.v1.ConsumerGroups.Consume:input_type -> anabranch_client.v1.ConsumeRequest
+	8,  // 49: anabranch_client.v1.ConsumerGroups.Checkpoint:input_type -> anabranch_client.v1.CheckpointRequest
+	10, // 50: anabranch_client.v1.ConsumerGroups.Renew:input_type -> anabranch_client.v1.RenewRequest
+	12, // 51: anabranch_client.v1.ConsumerGroups.Leave:input_type -> anabranch_client.v1.LeaveRequest
+	14, // 52: anabranch_client.v1.ConsumerGroups.ListConsumerGroups:input_type -> anabranch_client.v1.ListConsumerGroupsRequest
+	16, // 53: anabranch_client.v1.ConsumerGroups.DescribeConsumerGroup:input_type -> anabranch_client.v1.DescribeConsumerGroupRequest
+	18, // 54: anabranch_client.v1.ConsumerGroups.ResetConsumerGroup:input_type -> anabranch_client.v1.ResetConsumerGroupRequest
+	20, // 55: anabranch_client.v1.ConsumerGroups.ResetKclApplication:input_type -> anabranch_client.v1.ResetKclApplicationRequest
+	22, // 56: anabranch_client.v1.ConsumerGroups.DeleteConsumerGroup:input_type -> anabranch_client.v1.DeleteConsumerGroupRequest
+	7,  // 57: anabranch_client.v1.ConsumerGroups.Consume:output_type -> anabranch_client.v1.ConsumeResponse
+	9,  // 58: anabranch_client.v1.ConsumerGroups.Checkpoint:output_type -> anabranch_client.v1.CheckpointResponse
+	11, // 59: anabranch_client.v1.ConsumerGroups.Renew:output_type -> anabranch_client.v1.RenewResponse
+	13, // 60: anabranch_client.v1.ConsumerGroups.Leave:output_type -> anabranch_client.v1.LeaveResponse
+	15, // 61: anabranch_client.v1.ConsumerGroups.ListConsumerGroups:output_type -> anabranch_client.v1.ListConsumerGroupsResponse
+	17, // 62: anabranch_client.v1.ConsumerGroups.DescribeConsumerGroup:output_type -> anabranch_client.v1.DescribeConsumerGroupResponse
+	19, // 63: anabranch_client.v1.ConsumerGroups.ResetConsumerGroup:output_type -> anabranch_client.v1.ResetConsumerGroupResponse
+	21, // 64: anabranch_client.v1.ConsumerGroups.ResetKclApplication:output_type -> anabranch_client.v1.ResetKclApplicationResponse
+	23, // 65: anabranch_client.v1.ConsumerGroups.DeleteConsumerGroup:output_type -> anabranch_client.v1.DeleteConsumerGroupResponse
+	57, // [57:66] is the sub-list for method output_type
+	48, // [48:57] is the sub-list for method input_type
+	48, // [48:48] is the sub-list for extension type_name
+	48, // [48:48] is the sub-list for extension extendee
+	0,  // [0:48] is the sub-list for field type_name
 }
 
 func init() { file_anabranch_client_v1_consumer_groups_proto_init() }

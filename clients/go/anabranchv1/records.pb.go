@@ -1126,7 +1126,9 @@ type ProduceOpen struct {
 	UniqueNumbers bool `protobuf:"varint,5,opt,name=unique_numbers,json=uniqueNumbers,proto3" json:"unique_numbers,omitempty"`
 	// The `stream_uid` that an earlier call returned. Set it when reconnecting: the call then fails with NOT_FOUND if the
 	// stream was deleted, even if another one has its name now. 0 selects the stream that has the name.
-	StreamUid     uint64 `protobuf:"varint,6,opt,name=stream_uid,json=streamUid,proto3" json:"stream_uid,omitempty"`
+	StreamUid uint64 `protobuf:"varint,6,opt,name=stream_uid,json=streamUid,proto3" json:"stream_uid,omitempty"`
+	// Requests ProduceResponse.shard_starts.
+	ReportShards  bool `protobuf:"varint,7,opt,name=report_shards,json=reportShards,proto3" json:"report_shards,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1203,6 +1205,13 @@ func (x *ProduceOpen) GetStreamUid() uint64 {
 	return 0
 }
 
+func (x *ProduceOpen) GetReportShards() bool {
+	if x != nil {
+		return x.ReportShards
+	}
+	return false
+}
+
 // A batch of records. It must fit within the credits that the server granted. It may follow `open` at once, and then
 // uses the credits of the first response.
 type ProduceBatch struct {
@@ -1229,7 +1238,9 @@ type ProduceBatch struct {
 	// Varints are those of protobuf. The fields mean the same as in ProduceRecord and PutEntry.
 	PackedRecords []byte `protobuf:"bytes,5,opt,name=packed_records,json=packedRecords,proto3" json:"packed_records,omitempty"`
 	// The number of the first packed record. The others follow without gaps.
-	FirstNumber   uint64 `protobuf:"varint,6,opt,name=first_number,json=firstNumber,proto3" json:"first_number,omitempty"`
+	FirstNumber uint64 `protobuf:"varint,6,opt,name=first_number,json=firstNumber,proto3" json:"first_number,omitempty"`
+	// The records of this batch that may be written only to a shard with certain hash keys.
+	Spans         []*ProduceSpan `protobuf:"bytes,7,rep,name=spans,proto3" json:"spans,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1306,6 +1317,71 @@ func (x *ProduceBatch) GetFirstNumber() uint64 {
 	return 0
 }
 
+func (x *ProduceBatch) GetSpans() []*ProduceSpan {
+	if x != nil {
+		return x.Spans
+	}
+	return nil
+}
+
+// Keeps an aggregated record out of a shard that lacks the keys of its parts, because KCL would drop them there. If a
+// reshard has divided the span, the record is not written, and fails with OutsideShardException. That failure can be
+// overtaken, so send no other record with its partition key until it has its result. A call honours spans if it has
+// returned `shard_starts`.
+type ProduceSpan struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The record's `number`.
+	Number uint64 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	// The hash keys that the record's shard must have.
+	HashKeys      *HashKeyRange `protobuf:"bytes,2,opt,name=hash_keys,json=hashKeys,proto3" json:"hash_keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProduceSpan) Reset() {
+	*x = ProduceSpan{}
+	mi := &file_anabranch_client_v1_records_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProduceSpan) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProduceSpan) ProtoMessage() {}
+
+func (x *ProduceSpan) ProtoReflect() protoreflect.Message {
+	mi := &file_anabranch_client_v1_records_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProduceSpan.ProtoReflect.Descriptor instead.
+func (*ProduceSpan) Descriptor() ([]byte, []int) {
+	return file_anabranch_client_v1_records_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *ProduceSpan) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *ProduceSpan) GetHashKeys() *HashKeyRange {
+	if x != nil {
+		return x.HashKeys
+	}
+	return nil
+}
+
 // A writer other than the call's own.
 type ProduceWriter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1319,7 +1395,7 @@ type ProduceWriter struct {
 
 func (x *ProduceWriter) Reset() {
 	*x = ProduceWriter{}
-	mi := &file_anabranch_client_v1_records_proto_msgTypes[17]
+	mi := &file_anabranch_client_v1_records_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1331,7 +1407,7 @@ func (x *ProduceWriter) String() string {
 func (*ProduceWriter) ProtoMessage() {}
 
 func (x *ProduceWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_anabranch_client_v1_records_proto_msgTypes[17]
+	mi := &file_anabranch_client_v1_records_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1344,7 +1420,7 @@ func (x *ProduceWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProduceWriter.ProtoReflect.Descriptor instead.
 func (*ProduceWriter) Descriptor() ([]byte, []int) {
-	return file_anabranch_client_v1_records_proto_rawDescGZIP(), []int{17}
+	return file_anabranch_client_v1_records_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ProduceWriter) GetWriterId() []byte {
@@ -1379,7 +1455,7 @@ type ProduceRecord struct {
 
 func (x *ProduceRecord) Reset() {
 	*x = ProduceRecord{}
-	mi := &file_anabranch_client_v1_records_proto_msgTypes[18]
+	mi := &file_anabranch_client_v1_records_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1391,7 +1467,7 @@ func (x *ProduceRecord) String() string {
 func (*ProduceRecord) ProtoMessage() {}
 
 func (x *ProduceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_anabranch_client_v1_records_proto_msgTypes[18]
+	mi := &file_anabranch_client_v1_records_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1404,7 +1480,7 @@ func (x *ProduceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProduceRecord.ProtoReflect.Descriptor instead.
 func (*ProduceRecord) Descriptor() ([]byte, []int) {
-	return file_anabranch_client_v1_records_proto_rawDescGZIP(), []int{18}
+	return file_anabranch_client_v1_records_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ProduceRecord) GetNumber() uint64 {
@@ -1446,7 +1522,7 @@ type AcknowledgeFailure struct {
 
 func (x *AcknowledgeFailure) Reset() {
 	*x = AcknowledgeFailure{}
-	mi := &file_anabranch_client_v1_records_proto_msgTypes[19]
+	mi := &file_anabranch_client_v1_records_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1458,7 +1534,7 @@ func (x *AcknowledgeFailure) String() string {
 func (*AcknowledgeFailure) ProtoMessage() {}
 
 func (x *AcknowledgeFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_anabranch_client_v1_records_proto_msgTypes[19]
+	mi := &file_anabranch_client_v1_records_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1471,7 +1547,7 @@ func (x *AcknowledgeFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeFailure.ProtoReflect.Descriptor instead.
 func (*AcknowledgeFailure) Descriptor() ([]byte, []int) {
-	return file_anabranch_client_v1_records_proto_rawDescGZIP(), []int{19}
+	return file_anabranch_client_v1_records_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AcknowledgeFailure) GetNumber() uint64 {
@@ -1499,14 +1575,17 @@ type ProduceResponse struct {
 	StoredRanges []*ProduceStoredRange `protobuf:"bytes,6,rep,name=stored_ranges,json=storedRanges,proto3" json:"stored_ranges,omitempty"`
 	// Distinguishes the call's stream from earlier and later ones of its name. The call writes to no other. Set in every
 	// response, unless the server is older than 0.3.0.
-	StreamUid     uint64 `protobuf:"varint,7,opt,name=stream_uid,json=streamUid,proto3" json:"stream_uid,omitempty"`
+	StreamUid uint64 `protobuf:"varint,7,opt,name=stream_uid,json=streamUid,proto3" json:"stream_uid,omitempty"`
+	// The first hash key of each open shard, in ascending order, each as 16 big-endian bytes. With `open.report_shards`,
+	// it is set in the first response, and again once the shards may have changed.
+	ShardStarts   []byte `protobuf:"bytes,8,opt,name=shard_starts,json=shardStarts,proto3" json:"shard_starts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ProduceResponse) Reset() {
 	*x = ProduceResponse{}
-	mi := &file_anabranch_client_v1_records_proto_msgTypes[20]
+	mi := &file_anabranch_client_v1_records_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1518,7 +1597,7 @@ func (x *ProduceResponse) String() string {
 func (*ProduceResponse) ProtoMessage() {}
 
 func (x *ProduceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_anabranch_client_v1_records_proto_msgTypes[20]
+	mi := &file_anabranch_client_v1_records_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1531,7 +1610,7 @@ func (x *ProduceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProduceResponse.ProtoReflect.Descriptor instead.
 func (*ProduceResponse) Descriptor() ([]byte, []int) {
-	return file_anabranch_client_v1_records_proto_rawDescGZIP(), []int{20}
+	return file_anabranch_client_v1_records_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ProduceResponse) GetStored() []*ProduceStored {
@@ -1583,6 +1662,13 @@ func (x *ProduceResponse) GetStreamUid() uint64 {
 	return 0
 }
 
+func (x *ProduceResponse) GetShardStarts() []byte {
+	if x != nil {
+		return x.ShardStarts
+	}
+	return nil
+}
+
 // Records that were written one after the other to one shard.
 type ProduceStoredRange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1598,7 +1684,7 @@ type ProduceStoredRange struct {
 
 func (x *ProduceStoredRange) Reset() {
 	*x = ProduceStoredRange{}
-	mi := &file_anabranch_client_v1_records_proto_msgTypes[21]
+	mi := &file_anabranch_client_v1_records_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1610,7 +1696,7 @@ func (x *ProduceStoredRange) String() string {
 func (*ProduceStoredRange) ProtoMessage() {}
 
 func (x *ProduceStoredRange) ProtoReflect() protoreflect.Message {
-	mi := &file_anabranch_client_v1_records_proto_msgTypes[21]
+	mi := &file_anabranch_client_v1_records_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1623,7 +1709,7 @@ func (x *ProduceStoredRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProduceStoredRange.ProtoReflect.Descriptor instead.
 func (*ProduceStoredRange) Descriptor() ([]byte, []int) {
-	return file_anabranch_client_v1_records_proto_rawDescGZIP(), []int{21}
+	return file_anabranch_client_v1_records_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ProduceStoredRange) GetShardId() string {
@@ -1662,7 +1748,7 @@ type ProduceStored struct {
 
 func (x *ProduceStored) Reset() {
 	*x = ProduceStored{}
-	mi := &file_anabranch_client_v1_records_proto_msgTypes[22]
+	mi := &file_anabranch_client_v1_records_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1674,7 +1760,7 @@ func (x *ProduceStored) String() string {
 func (*ProduceStored) ProtoMessage() {}
 
 func (x *ProduceStored) ProtoReflect() protoreflect.Message {
-	mi := &file_anabranch_client_v1_records_proto_msgTypes[22]
+	mi := &file_anabranch_client_v1_records_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1687,7 +1773,7 @@ func (x *ProduceStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProduceStored.ProtoReflect.Descriptor instead.
 func (*ProduceStored) Descriptor() ([]byte, []int) {
-	return file_anabranch_client_v1_records_proto_rawDescGZIP(), []int{22}
+	return file_anabranch_client_v1_records_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ProduceStored) GetNumber() uint64 {
@@ -1726,7 +1812,7 @@ type ProduceFailed struct {
 
 func (x *ProduceFailed) Reset() {
 	*x = ProduceFailed{}
-	mi := &file_anabranch_client_v1_records_proto_msgTypes[23]
+	mi := &file_anabranch_client_v1_records_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1738,7 +1824,7 @@ func (x *ProduceFailed) String() string {
 func (*ProduceFailed) ProtoMessage() {}
 
 func (x *ProduceFailed) ProtoReflect() protoreflect.Message {
-	mi := &file_anabranch_client_v1_records_proto_msgTypes[23]
+	mi := &file_anabranch_client_v1_records_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1751,7 +1837,7 @@ func (x *ProduceFailed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProduceFailed.ProtoReflect.Descriptor instead.
 func (*ProduceFailed) Descriptor() ([]byte, []int) {
-	return file_anabranch_client_v1_records_proto_rawDescGZIP(), []int{23}
+	return file_anabranch_client_v1_records_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ProduceFailed) GetNumber() uint64 {
@@ -1794,7 +1880,7 @@ type ProduceCredits struct {
 
 func (x *ProduceCredits) Reset() {
 	*x = ProduceCredits{}
-	mi := &file_anabranch_client_v1_records_proto_msgTypes[24]
+	mi := &file_anabranch_client_v1_records_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1806,7 +1892,7 @@ func (x *ProduceCredits) String() string {
 func (*ProduceCredits) ProtoMessage() {}
 
 func (x *ProduceCredits) ProtoReflect() protoreflect.Message {
-	mi := &file_anabranch_client_v1_records_proto_msgTypes[24]
+	mi := &file_anabranch_client_v1_records_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1819,7 +1905,7 @@ func (x *ProduceCredits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProduceCredits.ProtoReflect.Descriptor instead.
 func (*ProduceCredits) Descriptor() ([]byte, []int) {
-	return file_anabranch_client_v1_records_proto_rawDescGZIP(), []int{24}
+	return file_anabranch_client_v1_records_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ProduceCredits) GetRecords() uint64 {
@@ -1851,7 +1937,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_anabranch_client_v1_records_proto_msgTypes[25]
+	mi := &file_anabranch_client_v1_records_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1863,7 +1949,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_anabranch_client_v1_records_proto_msgTypes[25]
+	mi := &file_anabranch_client_v1_records_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1876,7 +1962,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_anabranch_client_v1_records_proto_rawDescGZIP(), []int{25}
+	return file_anabranch_client_v1_records_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *FollowRequest) GetStream() *StreamRef {
@@ -1934,7 +2020,7 @@ type FollowResponse struct {
 
 func (x *FollowResponse) Reset() {
 	*x = FollowResponse{}
-	mi := &file_anabranch_client_v1_records_proto_msgTypes[26]
+	mi := &file_anabranch_client_v1_records_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1946,7 +2032,7 @@ func (x *FollowResponse) String() string {
 func (*FollowResponse) ProtoMessage() {}
 
 func (x *FollowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_anabranch_client_v1_records_proto_msgTypes[26]
+	mi := &file_anabranch_client_v1_records_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1959,7 +2045,7 @@ func (x *FollowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowResponse.ProtoReflect.Descriptor instead.
 func (*FollowResponse) Descriptor() ([]byte, []int) {
-	return file_anabranch_client_v1_records_proto_rawDescGZIP(), []int{26}
+	return file_anabranch_client_v1_records_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *FollowResponse) GetRecords() []*Record {
@@ -2013,7 +2099,7 @@ type StartingPosition_Here struct {
 
 func (x *StartingPosition_Here) Reset() {
 	*x = StartingPosition_Here{}
-	mi := &file_anabranch_client_v1_records_proto_msgTypes[27]
+	mi := &file_anabranch_client_v1_records_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2025,7 +2111,7 @@ func (x *StartingPosition_Here) String() string {
 func (*StartingPosition_Here) ProtoMessage() {}
 
 func (x *StartingPosition_Here) ProtoReflect() protoreflect.Message {
-	mi := &file_anabranch_client_v1_records_proto_msgTypes[27]
+	mi := &file_anabranch_client_v1_records_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2115,7 +2201,7 @@ const file_anabranch_client_v1_records_proto_rawDesc = "" +
 	"\x04open\x18\x01 \x01(\v2 .anabranch_client.v1.ProduceOpenH\x00R\x04open\x129\n" +
 	"\x05batch\x18\x02 \x01(\v2!.anabranch_client.v1.ProduceBatchH\x00R\x05batch\x12Z\n" +
 	"\x13acknowledge_failure\x18\x03 \x01(\v2'.anabranch_client.v1.AcknowledgeFailureH\x00R\x12acknowledgeFailureB\x06\n" +
-	"\x04step\"\x82\x02\n" +
+	"\x04step\"\xa7\x02\n" +
 	"\vProduceOpen\x126\n" +
 	"\x06stream\x18\x01 \x01(\v2\x1e.anabranch_client.v1.StreamRefR\x06stream\x12@\n" +
 	"\x0erecord_timeout\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\rrecordTimeout\x12\x1b\n" +
@@ -2123,14 +2209,19 @@ const file_anabranch_client_v1_records_proto_rawDesc = "" +
 	"\x06packed\x18\x04 \x01(\bR\x06packed\x12%\n" +
 	"\x0eunique_numbers\x18\x05 \x01(\bR\runiqueNumbers\x12\x1d\n" +
 	"\n" +
-	"stream_uid\x18\x06 \x01(\x04R\tstreamUid\"\x8f\x02\n" +
+	"stream_uid\x18\x06 \x01(\x04R\tstreamUid\x12#\n" +
+	"\rreport_shards\x18\a \x01(\bR\freportShards\"\xc7\x02\n" +
 	"\fProduceBatch\x12\x14\n" +
 	"\x05batch\x18\x01 \x01(\x04R\x05batch\x12<\n" +
 	"\arecords\x18\x02 \x03(\v2\".anabranch_client.v1.ProduceRecordR\arecords\x12#\n" +
 	"\rsettled_below\x18\x03 \x01(\x04R\fsettledBelow\x12<\n" +
 	"\awriters\x18\x04 \x03(\v2\".anabranch_client.v1.ProduceWriterR\awriters\x12%\n" +
 	"\x0epacked_records\x18\x05 \x01(\fR\rpackedRecords\x12!\n" +
-	"\ffirst_number\x18\x06 \x01(\x04R\vfirstNumber\"Q\n" +
+	"\ffirst_number\x18\x06 \x01(\x04R\vfirstNumber\x126\n" +
+	"\x05spans\x18\a \x03(\v2 .anabranch_client.v1.ProduceSpanR\x05spans\"e\n" +
+	"\vProduceSpan\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12>\n" +
+	"\thash_keys\x18\x02 \x01(\v2!.anabranch_client.v1.HashKeyRangeR\bhashKeys\"Q\n" +
 	"\rProduceWriter\x12\x1b\n" +
 	"\twriter_id\x18\x01 \x01(\fR\bwriterId\x12#\n" +
 	"\rsettled_below\x18\x02 \x01(\x04R\fsettledBelow\"\xd1\x01\n" +
@@ -2142,7 +2233,7 @@ const file_anabranch_client_v1_records_proto_rawDesc = "" +
 	"\x0e_writer_numberB\x0f\n" +
 	"\r_writer_index\",\n" +
 	"\x12AcknowledgeFailure\x12\x16\n" +
-	"\x06number\x18\x01 \x01(\x04R\x06number\"\xf8\x02\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\"\x9b\x03\n" +
 	"\x0fProduceResponse\x12:\n" +
 	"\x06stored\x18\x01 \x03(\v2\".anabranch_client.v1.ProduceStoredR\x06stored\x12:\n" +
 	"\x06failed\x18\x02 \x03(\v2\".anabranch_client.v1.ProduceFailedR\x06failed\x12)\n" +
@@ -2151,7 +2242,8 @@ const file_anabranch_client_v1_records_proto_rawDesc = "" +
 	"\x06packed\x18\x05 \x01(\bR\x06packed\x12L\n" +
 	"\rstored_ranges\x18\x06 \x03(\v2'.anabranch_client.v1.ProduceStoredRangeR\fstoredRanges\x12\x1d\n" +
 	"\n" +
-	"stream_uid\x18\a \x01(\x04R\tstreamUid\"}\n" +
+	"stream_uid\x18\a \x01(\x04R\tstreamUid\x12!\n" +
+	"\fshard_starts\x18\b \x01(\fR\vshardStarts\"}\n" +
 	"\x12ProduceStoredRange\x12\x19\n" +
 	"\bshard_id\x18\x01 \x01(\tR\ashardId\x122\n" +
 	"\x15first_sequence_number\x18\x02 \x01(\tR\x13firstSequenceNumber\x12\x18\n" +
@@ -2202,7 +2294,7 @@ func file_anabranch_client_v1_records_proto_rawDescGZIP() []byte {
 	return file_anabranch_client_v1_records_proto_rawDescData
 }
 
-var file_anabranch_client_v1_records_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_anabranch_client_v1_records_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_anabranch_client_v1_records_proto_goTypes = []any{
 	(*PutEntry)(nil),                 // 0: anabranch_client.v1.PutEntry
 	(*PutRecordRequest)(nil),         // 1: anabranch_client.v1.PutRecordRequest
@@ -2221,78 +2313,81 @@ var file_anabranch_client_v1_records_proto_goTypes = []any{
 	(*ProduceRequest)(nil),           // 14: anabranch_client.v1.ProduceRequest
 	(*ProduceOpen)(nil),              // 15: anabranch_client.v1.ProduceOpen
 	(*ProduceBatch)(nil),             // 16: anabranch_client.v1.ProduceBatch
-	(*ProduceWriter)(nil),            // 17: anabranch_client.v1.ProduceWriter
-	(*ProduceRecord)(nil),            // 18: anabranch_client.v1.ProduceRecord
-	(*AcknowledgeFailure)(nil),       // 19: anabranch_client.v1.AcknowledgeFailure
-	(*ProduceResponse)(nil),          // 20: anabranch_client.v1.ProduceResponse
-	(*ProduceStoredRange)(nil),       // 21: anabranch_client.v1.ProduceStoredRange
-	(*ProduceStored)(nil),            // 22: anabranch_client.v1.ProduceStored
-	(*ProduceFailed)(nil),            // 23: anabranch_client.v1.ProduceFailed
-	(*ProduceCredits)(nil),           // 24: anabranch_client.v1.ProduceCredits
-	(*FollowRequest)(nil),            // 25: anabranch_client.v1.FollowRequest
-	(*FollowResponse)(nil),           // 26: anabranch_client.v1.FollowResponse
-	(*StartingPosition_Here)(nil),    // 27: anabranch_client.v1.StartingPosition.Here
-	(*StreamRef)(nil),                // 28: anabranch_client.v1.StreamRef
-	(*Error)(nil),                    // 29: anabranch_client.v1.Error
-	(*timestamppb.Timestamp)(nil),    // 30: google.protobuf.Timestamp
-	(*HashKeyRange)(nil),             // 31: anabranch_client.v1.HashKeyRange
-	(*TrimGap)(nil),                  // 32: anabranch_client.v1.TrimGap
-	(*durationpb.Duration)(nil),      // 33: google.protobuf.Duration
+	(*ProduceSpan)(nil),              // 17: anabranch_client.v1.ProduceSpan
+	(*ProduceWriter)(nil),            // 18: anabranch_client.v1.ProduceWriter
+	(*ProduceRecord)(nil),            // 19: anabranch_client.v1.ProduceRecord
+	(*AcknowledgeFailure)(nil),       // 20: anabranch_client.v1.AcknowledgeFailure
+	(*ProduceResponse)(nil),          // 21: anabranch_client.v1.ProduceResponse
+	(*ProduceStoredRange)(nil),       // 22: anabranch_client.v1.ProduceStoredRange
+	(*ProduceStored)(nil),            // 23: anabranch_client.v1.ProduceStored
+	(*ProduceFailed)(nil),            // 24: anabranch_client.v1.ProduceFailed
+	(*ProduceCredits)(nil),           // 25: anabranch_client.v1.ProduceCredits
+	(*FollowRequest)(nil),            // 26: anabranch_client.v1.FollowRequest
+	(*FollowResponse)(nil),           // 27: anabranch_client.v1.FollowResponse
+	(*StartingPosition_Here)(nil),    // 28: anabranch_client.v1.StartingPosition.Here
+	(*StreamRef)(nil),                // 29: anabranch_client.v1.StreamRef
+	(*Error)(nil),                    // 30: anabranch_client.v1.Error
+	(*timestamppb.Timestamp)(nil),    // 31: google.protobuf.Timestamp
+	(*HashKeyRange)(nil),             // 32: anabranch_client.v1.HashKeyRange
+	(*TrimGap)(nil),                  // 33: anabranch_client.v1.TrimGap
+	(*durationpb.Duration)(nil),      // 34: google.protobuf.Duration
 }
 var file_anabranch_client_v1_records_proto_depIdxs = []int32{
-	28, // 0: anabranch_client.v1.PutRecordRequest.stream:type_name -> anabranch_client.v1.StreamRef
+	29, // 0: anabranch_client.v1.PutRecordRequest.stream:type_name -> anabranch_client.v1.StreamRef
 	0,  // 1: anabranch_client.v1.PutRecordRequest.entry:type_name -> anabranch_client.v1.PutEntry
-	28, // 2: anabranch_client.v1.PutRecordsRequest.stream:type_name -> anabranch_client.v1.StreamRef
+	29, // 2: anabranch_client.v1.PutRecordsRequest.stream:type_name -> anabranch_client.v1.StreamRef
 	0,  // 3: anabranch_client.v1.PutRecordsRequest.entries:type_name -> anabranch_client.v1.PutEntry
 	2,  // 4: anabranch_client.v1.PutResult.stored:type_name -> anabranch_client.v1.PutRecordResponse
-	29, // 5: anabranch_client.v1.PutResult.error:type_name -> anabranch_client.v1.Error
+	30, // 5: anabranch_client.v1.PutResult.error:type_name -> anabranch_client.v1.Error
 	4,  // 6: anabranch_client.v1.PutRecordsResponse.results:type_name -> anabranch_client.v1.PutResult
-	27, // 7: anabranch_client.v1.StartingPosition.latest:type_name -> anabranch_client.v1.StartingPosition.Here
-	27, // 8: anabranch_client.v1.StartingPosition.trim_horizon:type_name -> anabranch_client.v1.StartingPosition.Here
-	30, // 9: anabranch_client.v1.StartingPosition.at_timestamp:type_name -> google.protobuf.Timestamp
-	28, // 10: anabranch_client.v1.GetShardIteratorRequest.stream:type_name -> anabranch_client.v1.StreamRef
+	28, // 7: anabranch_client.v1.StartingPosition.latest:type_name -> anabranch_client.v1.StartingPosition.Here
+	28, // 8: anabranch_client.v1.StartingPosition.trim_horizon:type_name -> anabranch_client.v1.StartingPosition.Here
+	31, // 9: anabranch_client.v1.StartingPosition.at_timestamp:type_name -> google.protobuf.Timestamp
+	29, // 10: anabranch_client.v1.GetShardIteratorRequest.stream:type_name -> anabranch_client.v1.StreamRef
 	6,  // 11: anabranch_client.v1.GetShardIteratorRequest.position:type_name -> anabranch_client.v1.StartingPosition
-	30, // 12: anabranch_client.v1.Record.arrival:type_name -> google.protobuf.Timestamp
-	31, // 13: anabranch_client.v1.ChildShard.hash_key_range:type_name -> anabranch_client.v1.HashKeyRange
+	31, // 12: anabranch_client.v1.Record.arrival:type_name -> google.protobuf.Timestamp
+	32, // 13: anabranch_client.v1.ChildShard.hash_key_range:type_name -> anabranch_client.v1.HashKeyRange
 	10, // 14: anabranch_client.v1.GetRecordsResponse.records:type_name -> anabranch_client.v1.Record
 	11, // 15: anabranch_client.v1.GetRecordsResponse.child_shards:type_name -> anabranch_client.v1.ChildShard
-	32, // 16: anabranch_client.v1.GetRecordsResponse.trimmed:type_name -> anabranch_client.v1.TrimGap
+	33, // 16: anabranch_client.v1.GetRecordsResponse.trimmed:type_name -> anabranch_client.v1.TrimGap
 	13, // 17: anabranch_client.v1.GetRecordsResponse.packed:type_name -> anabranch_client.v1.PackedRecords
 	15, // 18: anabranch_client.v1.ProduceRequest.open:type_name -> anabranch_client.v1.ProduceOpen
 	16, // 19: anabranch_client.v1.ProduceRequest.batch:type_name -> anabranch_client.v1.ProduceBatch
-	19, // 20: anabranch_client.v1.ProduceRequest.acknowledge_failure:type_name -> anabranch_client.v1.AcknowledgeFailure
-	28, // 21: anabranch_client.v1.ProduceOpen.stream:type_name -> anabranch_client.v1.StreamRef
-	33, // 22: anabranch_client.v1.ProduceOpen.record_timeout:type_name -> google.protobuf.Duration
-	18, // 23: anabranch_client.v1.ProduceBatch.records:type_name -> anabranch_client.v1.ProduceRecord
-	17, // 24: anabranch_client.v1.ProduceBatch.writers:type_name -> anabranch_client.v1.ProduceWriter
-	0,  // 25: anabranch_client.v1.ProduceRecord.entry:type_name -> anabranch_client.v1.PutEntry
-	22, // 26: anabranch_client.v1.ProduceResponse.stored:type_name -> anabranch_client.v1.ProduceStored
-	23, // 27: anabranch_client.v1.ProduceResponse.failed:type_name -> anabranch_client.v1.ProduceFailed
-	24, // 28: anabranch_client.v1.ProduceResponse.credits:type_name -> anabranch_client.v1.ProduceCredits
-	21, // 29: anabranch_client.v1.ProduceResponse.stored_ranges:type_name -> anabranch_client.v1.ProduceStoredRange
-	29, // 30: anabranch_client.v1.ProduceFailed.error:type_name -> anabranch_client.v1.Error
-	28, // 31: anabranch_client.v1.FollowRequest.stream:type_name -> anabranch_client.v1.StreamRef
-	6,  // 32: anabranch_client.v1.FollowRequest.position:type_name -> anabranch_client.v1.StartingPosition
-	10, // 33: anabranch_client.v1.FollowResponse.records:type_name -> anabranch_client.v1.Record
-	11, // 34: anabranch_client.v1.FollowResponse.child_shards:type_name -> anabranch_client.v1.ChildShard
-	32, // 35: anabranch_client.v1.FollowResponse.trimmed:type_name -> anabranch_client.v1.TrimGap
-	1,  // 36: anabranch_client.v1.Records.PutRecord:input_type -> anabranch_client.v1.PutRecordRequest
-	3,  // 37: anabranch_client.v1.Records.PutRecords:input_type -> anabranch_client.v1.PutRecordsRequest
-	7,  // 38: anabranch_client.v1.Records.GetShardIterator:input_type -> anabranch_client.v1.GetShardIteratorRequest
-	9,  // 39: anabranch_client.v1.Records.GetRecords:input_type -> anabranch_client.v1.GetRecordsRequest
-	14, // 40: anabranch_client.v1.Records.Produce:input_type -> anabranch_client.v1.ProduceRequest
-	25, // 41: anabranch_client.v1.Records.Follow:input_type -> anabranch_client.v1.FollowRequest
-	2,  // 42: anabranch_client.v1.Records.PutRecord:output_type -> anabranch_client.v1.PutRecordResponse
-	5,  // 43: anabranch_client.v1.Records.PutRecords:output_type -> anabranch_client.v1.PutRecordsResponse
-	8,  // 44: anabranch_client.v1.Records.GetShardIterator:output_type -> anabranch_client.v1.GetShardIteratorResponse
-	12, // 45: anabranch_client.v1.Records.GetRecords:output_type -> anabranch_client.v1.GetRecordsResponse
-	20, // 46: anabranch_client.v1.Records.Produce:output_type -> anabranch_client.v1.ProduceResponse
-	26, // 47: anabranch_client.v1.Records.Follow:output_type -> anabranch_client.v1.FollowResponse
-	42, // [42:48] is the sub-list for method output_type
-	36, // [36:42] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	20, // 20: anabranch_client.v1.ProduceRequest.acknowledge_failure:type_name -> anabranch_client.v1.AcknowledgeFailure
+	29, // 21: anabranch_client.v1.ProduceOpen.stream:type_name -> anabranch_client.v1.StreamRef
+	34, // 22: anabranch_client.v1.ProduceOpen.record_timeout:type_name -> google.protobuf.Duration
+	19, // 23: anabranch_client.v1.ProduceBatch.records:type_name -> anabranch_client.v1.ProduceRecord
+	18, // 24: anabranch_client.v1.ProduceBatch.writers:type_name -> anabranch_client.v1.ProduceWriter
+	17, // 25: anabranch_client.v1.ProduceBatch.spans:type_name -> anabranch_client.v1.ProduceSpan
+	32, // 26: anabranch_client.v1.ProduceSpan.hash_keys:type_name -> anabranch_client.v1.HashKeyRange
+	0,  // 27: anabranch_client.v1.ProduceRecord.entry:type_name -> anabranch_client.v1.PutEntry
+	23, // 28: anabranch_client.v1.ProduceResponse.stored:type_name -> anabranch_client.v1.ProduceStored
+	24, // 29: anabranch_client.v1.ProduceResponse.failed:type_name -> anabranch_client.v1.ProduceFailed
+	25, // 30: anabranch_client.v1.ProduceResponse.credits:type_name -> anabranch_client.v1.ProduceCredits
+	22, // 31: anabranch_client.v1.ProduceResponse.stored_ranges:type_name -> anabranch_client.v1.ProduceStoredRange
+	30, // 32: anabranch_client.v1.ProduceFailed.error:type_name -> anabranch_client.v1.Error
+	29, // 33: anabranch_client.v1.FollowRequest.stream:type_name -> anabranch_client.v1.StreamRef
+	6,  // 34: anabranch_client.v1.FollowRequest.position:type_name -> anabranch_client.v1.StartingPosition
+	10, // 35: anabranch_client.v1.FollowResponse.records:type_name -> anabranch_client.v1.Record
+	11, // 36: anabranch_client.v1.FollowResponse.child_shards:type_name -> anabranch_client.v1.ChildShard
+	33, // 37: anabranch_client.v1.FollowResponse.trimmed:type_name -> anabranch_client.v1.TrimGap
+	1,  // 38: anabranch_client.v1.Records.PutRecord:input_type -> anabranch_client.v1.PutRecordRequest
+	3,  // 39: anabranch_client.v1.Records.PutRecords:input_type -> anabranch_client.v1.PutRecordsRequest
+	7,  // 40: anabranch_client.v1.Records.GetShardIterator:input_type -> anabranch_client.v1.GetShardIteratorRequest
+	9,  // 41: anabranch_client.v1.Records.GetRecords:input_type -> anabranch_client.v1.GetRecordsRequest
+	14, // 42: anabranch_client.v1.Records.Produce:input_type -> anabranch_client.v1.ProduceRequest
+	26, // 43: anabranch_client.v1.Records.Follow:input_type -> anabranch_client.v1.FollowRequest
+	2,  // 44: anabranch_client.v1.Records.PutRecord:output_type -> anabranch_client.v1.PutRecordResponse
+	5,  // 45: anabranch_client.v1.Records.PutRecords:output_type -> anabranch_client.v1.PutRecordsResponse
+	8,  // 46: anabranch_client.v1.Records.GetShardIterator:output_type -> anabranch_client.v1.GetShardIteratorResponse
+	12, // 47: anabranch_client.v1.Records.GetRecords:output_type -> anabranch_client.v1.GetRecordsResponse
+	21, // 48: anabranch_client.v1.Records.Produce:output_type -> anabranch_client.v1.ProduceResponse
+	27, // 49: anabranch_client.v1.Records.Follow:output_type -> anabranch_client.v1.FollowResponse
+	44, // [44:50] is the sub-list for method output_type
+	38, // [38:44] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_anabranch_client_v1_records_proto_init() }
@@ -2321,15 +2416,15 @@ func file_anabranch_client_v1_records_proto_init() {
 		(*ProduceRequest_Batch)(nil),
 		(*ProduceRequest_AcknowledgeFailure)(nil),
 	}
-	file_anabranch_client_v1_records_proto_msgTypes[18].OneofWrappers = []any{}
-	file_anabranch_client_v1_records_proto_msgTypes[23].OneofWrappers = []any{}
+	file_anabranch_client_v1_records_proto_msgTypes[19].OneofWrappers = []any{}
+	file_anabranch_client_v1_records_proto_msgTypes[24].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_anabranch_client_v1_records_proto_rawDesc), len(file_anabranch_client_v1_records_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   28,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

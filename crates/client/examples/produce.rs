@@ -20,7 +20,7 @@ pub async fn main() -> Result<(), Error> {
     for page in ["home", "cart", "pay"] {
         receipts.push(producer.put(UserRecord::new("alice", page)).await?);
     }
-    producer.flush().await;
+    producer.try_flush().await?;
     for receipt in receipts {
         println!("stored in {}", receipt.await?.shard_id);
     }

@@ -1,13 +1,16 @@
 //! The aggregated record format of the Kinesis Producer Library (KPL): four magic bytes, a protobuf message with key
 //! tables and records, and the MD5 of that message.
 //!
-//! During a reshard, an aggregate can land in a shard that does not cover all its keys. Its producer resends records,
-//! so consumers must drop them. KCL drops such an aggregate entirely, so our producer resends all of it, and marks its
-//! aggregates with a tag. Current versions of KPL resend only the out-of-range records, so [`decode`] keeps the other
-//! records of an aggregate without the tag.
+//! Every part counts, whichever shard has the aggregate. KCL instead drops parts outside their shard's hash keys, so our
+//! producer lets the server reject an aggregate that would have such parts. [`Ancestry`] has the one exception.
+
+mod resent;
+
+pub use resent::Ancestry;
+pub(crate) use resent::ShardListing;
 
 use crate::UserRecord;
-use anabranch_types::{AGGREGATE_MAGIC as MAGIC, HashKey, HashKeyRange, aggregate_message};
+use anabranch_types::{AGGREGATE_MAGIC as MAGIC, HashKey, aggregate_message};
 use bytes::Bytes;
 use md5::{Digest, Md5};
 use prost::Message;
@@ -15,9 +18,7 @@ use prost::encoding::{DecodeContext, WireType, decode_key, skip_field};
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// The key of the tag on the first record. It means that the producer resends a misrouted aggregate entirely.
-const ATOMIC: &str = "atomic";
-/// An upper bound for the magic bytes, the tag, the digest and the outer partition key.
+/// An upper bound for the magic bytes, the digest and the outer partition key.
 pub(crate) const ENVELOPE_BYTES: usize = 64 + 4 * 256;
 
 /// `AggregatedRecord`. Its records stay encoded, so that a malformed one is found before all are allocated.
@@ -31,7 +32,7 @@ struct Aggregate {
     records: Vec<Bytes>,
 }
 
-/// `Record`. The format requires the partition key and the data.
+/// `Record` without its tags, of which there can be millions. The format requires the partition key and the data.
 #[derive(Message)]
 struct Inner {
     #[prost(uint64, optional, tag = "1")]
@@ -40,25 +41,6 @@ struct Inner {
     explicit_hash_key: Option<u64>,
     #[prost(bytes = "bytes", optional, tag = "3")]
     data: Option<Bytes>,
-    #[prost(message, repeated, tag = "4")]
-    tags: Vec<Tag>,
-}
-
-/// [`Inner`] without its tags, of which there can be millions.
-#[derive(Message)]
-struct Untagged {
-    #[prost(uint64, optional, tag = "1")]
-    partition_key: Option<u64>,
-    #[prost(uint64, optional, tag = "2")]
-    explicit_hash_key: Option<u64>,
-    #[prost(bytes = "bytes", optional, tag = "3")]
-    data: Option<Bytes>,
-}
-
-#[derive(Message)]
-struct Tag {
-    #[prost(string, tag = "1")]
-    key: String,
 }
 
 /// One record of an aggregate.
@@ -109,16 +91,11 @@ pub(crate) fn encode<'a>(records: impl Iterator<Item = &'a UserRecord> + Clone) 
     out.extend(MAGIC);
     tables.encode(&mut out).expect(GROWS);
 
-    // Only the first part carries the tag.
-    let mut tags = vec![Tag { key: ATOMIC.to_owned() }];
     for (record, (key, explicit_hash_key)) in records.zip(indexes) {
         let data = Some(record.data.clone());
-        let tags = std::mem::take(&mut tags);
         // Field 3, length-delimited.
         out.push((3 << 3) | 2);
-        Inner { partition_key: Some(key), explicit_hash_key, data, tags }
-            .encode_length_delimited(&mut out)
-            .expect(GROWS);
+        Inner { partition_key: Some(key), explicit_hash_key, data }.encode_length_delimited(&mut out).expect(GROWS);
     }
 
     let digest = Md5::digest(&out[MAGIC.len()..]);
@@ -126,89 +103,44 @@ pub(crate) fn encode<'a>(records: impl Iterator<Item = &'a UserRecord> + Clone) 
     out.into()
 }
 
-/// The records of an aggregate that count in a shard with the hash keys `range`. `None` if `data` is no valid aggregate.
-pub fn decode(data: &Bytes, range: HashKeyRange) -> Option<Vec<Part>> {
-    decode_counting(data, range).map(|(parts, _)| parts)
-}
-
-/// Like [`decode`], with the number of dropped parts that their producer is not known to resend.
-pub(crate) fn decode_counting(data: &Bytes, range: HashKeyRange) -> Option<(Vec<Part>, u64)> {
-    let message = aggregate_message(data)?;
-    let aggregate = Aggregate::decode(data.slice_ref(message)).ok()?;
-    let keys = aggregate.partition_keys.into_iter().map(|key| (hash_key(&key), Arc::<str>::from(key)));
-    let keys: Vec<_> = keys.collect();
-
-    let mut parts = Vec::new();
-    let mut is_atomic = false;
-    let mut misrouted = 0;
-    for (index, encoded) in (0..).zip(aggregate.records) {
-        let inner = Inner::decode(encoded).ok()?;
-        let (key_hash, partition_key) = keys.get(usize::try_from(inner.partition_key?).ok()?)?;
-        let hash = match inner.explicit_hash_key {
-            Some(at) => HashKey(aggregate.explicit_hash_keys.get(usize::try_from(at).ok()?)?.parse().ok()?),
-            None => *key_hash,
-        };
-        is_atomic |= inner.tags.iter().any(|tag| tag.key == ATOMIC);
-        let part = Part { index, partition_key: Arc::clone(partition_key), data: inner.data? };
-        if range.contains(hash) {
-            parts.push(part);
-        } else {
-            misrouted += 1;
-        }
-    }
-
-    // The producer of an atomic aggregate resends all its parts, so none is delivered and none is lost.
-    Some(if is_atomic && misrouted > 0 { (Vec::new(), 0) } else { (parts, misrouted) })
+/// The records of an aggregate. `None` if `data` is no valid aggregate.
+pub fn decode(data: &Bytes) -> Option<Vec<Part>> {
+    let aggregate = Aggregate::decode(data.slice_ref(aggregate_message(data)?)).ok()?;
+    let keys: Vec<Arc<str>> = aggregate.partition_keys.into_iter().map(Arc::from).collect();
+    let hashes: Vec<bool> = aggregate.explicit_hash_keys.iter().map(|text| is_hash_key(text)).collect();
+    let part = |(index, encoded)| {
+        let (key, data) = checked(Inner::decode(encoded).ok()?, keys.len(), &hashes)?;
+        Some(Part { index, partition_key: Arc::clone(&keys[key]), data })
+    };
+    (0..).zip(aggregate.records).map(part).collect()
 }
 
 /// Calls `each` with the index and the data of every part that [`decode`] returns. It is slower, but needs only a byte
 /// of memory per key, where [`decode`] can need many times the size of `data`.
-pub fn visit(data: &Bytes, range: HashKeyRange, mut each: impl FnMut(u64, &[u8])) -> Option<()> {
-    visit_all(data, range, |index, data, is_dropped| {
-        if !is_dropped {
-            each(index, data);
-        }
-    })
-}
-
-/// Like [`visit`], but for all parts. The last argument of `each` is whether consumers drop the part.
-pub fn visit_all(data: &Bytes, range: HashKeyRange, mut each: impl FnMut(u64, &[u8], bool)) -> Option<()> {
+pub fn visit(data: &Bytes, mut each: impl FnMut(u64, &[u8])) -> Option<()> {
     let message = aggregate_message(data)?;
-
-    // Whether each partition key and each explicit hash key is in `range`.
-    let mut keys = Vec::new();
-    let mut hashes = Vec::new();
-    for key in fields(message, 1) {
-        keys.push(range.contains(hash_key(std::str::from_utf8(key?).ok()?)));
-    }
-    for hash in fields(message, 2) {
-        hashes.push(std::str::from_utf8(hash?).ok()?.parse::<u128>().ok().map(|hash| range.contains(HashKey(hash))));
-    }
-
-    let part = |encoded: &[u8]| -> Option<(bool, Bytes)> {
-        let inner = Untagged::decode(data.slice_ref(encoded)).ok()?;
-        let mut is_in_range = *keys.get(usize::try_from(inner.partition_key?).ok()?)?;
-        if let Some(at) = inner.explicit_hash_key {
-            is_in_range = (*hashes.get(usize::try_from(at).ok()?)?)?;
-        }
-        Some((is_in_range, inner.data?))
-    };
+    let keys = fields(message, 1).try_fold(0, |count, key| str::from_utf8(key?).ok().map(|_| count + 1))?;
+    let hashes = fields(message, 2).map(|text| str::from_utf8(text?).ok().map(is_hash_key));
+    let hashes: Vec<bool> = hashes.collect::<Option<_>>()?;
+    let part = |encoded: Option<&[u8]>| checked(Inner::decode(data.slice_ref(encoded?)).ok()?, keys, &hashes);
 
     // Check all parts before the first is visited: an invalid one makes the whole record a plain one.
-    let mut is_atomic = false;
-    let mut is_misrouted = false;
-    for encoded in fields(message, 3) {
-        is_misrouted |= !part(encoded?)?.0;
-        for tag in fields(encoded?, 4) {
-            is_atomic |= Tag::decode(tag?).ok()?.key == ATOMIC;
-        }
-    }
-
+    fields(message, 3).try_for_each(|encoded| part(encoded).map(drop))?;
     for (index, encoded) in (0..).zip(fields(message, 3)) {
-        let (is_in_range, data) = part(encoded?)?;
-        each(index, &data, !is_in_range || (is_atomic && is_misrouted));
+        each(index, &part(encoded)?.1);
     }
     Some(())
+}
+
+fn is_hash_key(text: &str) -> bool {
+    text.parse::<u128>().is_ok()
+}
+
+/// The index of a valid part's partition key, and its data. `hashes` has whether each explicit hash key is valid.
+fn checked(inner: Inner, keys: usize, hashes: &[bool]) -> Option<(usize, Bytes)> {
+    let key = usize::try_from(inner.partition_key?).ok().filter(|key| *key < keys)?;
+    let is_valid = |at| usize::try_from(at).ok().and_then(|at| hashes.get(at)) == Some(&true);
+    inner.explicit_hash_key.is_none_or(is_valid).then_some((key, inner.data?))
 }
 
 /// The values of a length-delimited field. Stop at the first `None`, which means that `message` is malformed.
@@ -235,14 +167,14 @@ mod tests {
     use anabranch_runtime::{Random, SeededRandom};
 
     /// Also checks that [`visit`] agrees.
-    fn decode(data: &Bytes, range: HashKeyRange) -> Option<Vec<Part>> {
-        let (parts, mut visited) = (super::decode(data, range), Vec::new());
-        assert_eq!(visit(data, range, |index, data| visited.push((index, data.to_vec()))).is_some(), parts.is_some());
+    fn decode(data: &Bytes) -> Option<Vec<Part>> {
+        let (parts, mut visited) = (super::decode(data), Vec::new());
+        assert_eq!(visit(data, |index, data| visited.push((index, data.to_vec()))).is_some(), parts.is_some());
         assert_eq!(visited, parts.iter().flatten().map(|part| (part.index, part.data.to_vec())).collect::<Vec<_>>());
         parts
     }
 
-    fn wrap(message: &[u8]) -> Bytes {
+    pub(super) fn wrap(message: &[u8]) -> Bytes {
         [&MAGIC[..], message, &Md5::digest(message)[..]].concat().into()
     }
 
@@ -253,10 +185,6 @@ mod tests {
             data: vec![random.u64() as u8; random.u64() as usize % 300].into(),
         };
         (0..=random.u64() % 40).map(record).collect()
-    }
-
-    fn below(end: u128) -> HashKeyRange {
-        HashKeyRange::new(HashKey::MIN, HashKey(end)).expect("a range")
     }
 
     #[test]
@@ -271,11 +199,7 @@ mod tests {
                 partition_key: record.partition_key.into(),
                 data: record.data,
             };
-            assert_eq!(
-                decode(&encoded, HashKeyRange::FULL),
-                Some((0..).zip(records).map(part).collect()),
-                "seed {seed}"
-            );
+            assert_eq!(decode(&encoded), Some((0..).zip(records).map(part).collect()), "seed {seed}");
         }
     }
 
@@ -286,28 +210,14 @@ mod tests {
             let mut bytes = encode(records(&random).iter()).to_vec();
             let at = random.u64() as usize % bytes.len();
             bytes[at] ^= 1 << (random.u64() % 8);
-            assert_eq!(decode(&bytes.clone().into(), HashKeyRange::FULL), None, "seed {seed}");
+            assert_eq!(decode(&bytes.clone().into()), None, "seed {seed}");
             // With a matching digest, the parser sees the corruption.
             let message = &bytes[MAGIC.len()..bytes.len() - Md5::output_size()];
-            let parts = decode(&wrap(message), HashKeyRange::FULL).unwrap_or_default();
+            let parts = decode(&wrap(message)).unwrap_or_default();
             assert!(parts.iter().map(|part| part.data.len()).sum::<usize>() <= message.len(), "seed {seed}");
         }
         for message in [&b""[..], b"\x1a\x04\x08\x00\x1a\x00", b"\x0a\x01k\x1a\x02\x08\x00"] {
-            assert_eq!(decode(&wrap(message), HashKeyRange::FULL), None, "{message:?}");
+            assert_eq!(decode(&wrap(message)), None, "{message:?}");
         }
-    }
-
-    #[test]
-    fn our_misrouted_aggregate_is_dropped_entirely() {
-        let records = [5, 9].map(|hash| UserRecord { explicit_hash_key: Some(hash), ..UserRecord::new("k", "data") });
-        assert_eq!(decode(&encode(records.iter()), below(8)), Some(Vec::new()));
-        assert_eq!(decode(&encode(records.iter()), below(9)).map(|parts| parts.len()), Some(2));
-    }
-
-    #[test]
-    fn a_misrouted_aggregate_of_another_producer_loses_only_its_out_of_range_records() {
-        let message = b"\x0a\x01k\x12\x019\x12\x015\x1a\x07\x08\x00\x10\x00\x1a\x01a\x1a\x07\x08\x00\x10\x01\x1a\x01b";
-        let kept = Part { index: 1, partition_key: "k".into(), data: "b".into() };
-        assert_eq!(decode(&wrap(message), below(8)), Some(vec![kept]));
     }
 }

@@ -22,9 +22,15 @@
 //! 4. The server sends us `Released`, and the session forgets the lease. The other worker gets a grant with a higher
 //!    epoch, and starts after that position. A record repeats only if it was processed but not marked.
 //!
-//! If step 3 has not happened one lease time after the revocation, the server takes the shard without it, although the
-//! renewals succeed. It rejects later checkpoints under the old epoch, and the next owner repeats the records since the
-//! last stored one.
+//! Until step 3, the lease's task confirms the lease with empty checkpoints, so the server waits for a slow handler. After
+//! 300 s it takes the shard without step 3. It rejects later checkpoints under the old epoch, and the next owner repeats
+//! the records since the last stored one.
+//!
+//! # An outage
+//!
+//! If the renewals fail for a lease time, every lease stops with `Stop::Lapsed`, and the worker joins again. The server
+//! usually grants it the same shards, under new epochs. Each new lease reaches the application only after it has dropped
+//! the old one, and continues after the position that was marked there. So no record repeats, and no calls overlap.
 
 mod lease;
 mod queue;
@@ -59,6 +65,9 @@ pub struct ConsumerConfig {
     pub start: Start,
     /// Changes the group's lease time, 1 s to 1 h. A new group has 10 s.
     pub lease_time: Option<Duration>,
+    /// How long a handover waits for a lease that the application still holds, up to 1 h. It is never below the lease
+    /// time, or below the default of 300 s.
+    pub handover_time: Option<Duration>,
     /// How often the position from [`Lease::mark_processed`] is stored. With `None`, it is stored only when the lease
     /// is released. Default: 5 s.
     pub checkpoint_interval: Option<Duration>,
@@ -87,6 +96,7 @@ impl ConsumerConfig {
             worker_name: format!("worker-{}-{:08x}", std::process::id(), OsRandom.u64() as u32),
             start: Start::Oldest,
             lease_time: None,
+            handover_time: None,
             checkpoint_interval: Some(Duration::from_secs(5)),
             shard_buffer_bytes: 1 << 20,
             deaggregate: true,
@@ -102,7 +112,8 @@ impl ConsumerConfig {
 /// A background task renews the leases. After a failure it requests their handover if they are still valid, and
 /// otherwise reports them as lost. It then joins again without a time limit.
 ///
-/// Delivery is at least once: the next lease of a shard starts after its last checkpoint.
+/// Delivery is at least once: the next lease of a shard starts after its last checkpoint. If this worker gets a lost shard
+/// back, the new lease waits until the old one is dropped, and starts after its [marked](Lease::mark_processed) position.
 #[derive(Debug)]
 pub struct Consumer {
     grants: mpsc::Receiver<Result<Lease, Error>>,

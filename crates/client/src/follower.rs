@@ -1,5 +1,6 @@
 //! Follows one shard across failures of nodes and renewals of the connection.
 
+use crate::aggregation::ShardListing;
 use crate::client::Pauses;
 use crate::expiry::CachedRetention;
 use crate::latest::convert;
@@ -25,6 +26,7 @@ pub(crate) struct Followers {
     pub client: Client,
     pub stream: String,
     pub retention: CachedRetention,
+    listing: ShardListing,
     /// Each follower holds a reference to its client.
     pool: Mutex<Vec<Arc<Client>>>,
     calls: Arc<Calls>,
@@ -36,9 +38,15 @@ impl Followers {
             client: client.clone(),
             stream: stream.to_owned(),
             retention: Arc::default(),
+            listing: ShardListing::default(),
             pool: Mutex::default(),
             calls: Arc::default(),
         }
+    }
+
+    /// Removes the aggregates whose parts follow again. Cancel-safe.
+    pub async fn remove_resent(&self, shard_id: &str, records: &mut Vec<Record>) {
+        self.listing.remove_resent(&self.client, &self.stream, shard_id, records).await;
     }
 
     pub fn follow(&self, shard_id: &str, position: At) -> Follower {

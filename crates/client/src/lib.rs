@@ -65,7 +65,7 @@ mod verify;
 
 /// For the web console and channels. It is not part of the stable API.
 #[doc(hidden)]
-pub use aggregation::{decode as unpack_aggregate, visit as visit_aggregate, visit_all as visit_whole_aggregate};
+pub use aggregation::{Ancestry, decode as unpack_aggregate, visit as visit_aggregate};
 /// The generated messages and stubs, for [`Client::call`]. They keep the shape that they had in 0.2.0. For newer fields
 /// and methods, use the methods of [`Client`], or the stubs of [`anabranch_proto::latest`] over a [`Connection`].
 pub use anabranch_proto::v1 as proto;

@@ -4,7 +4,6 @@ mod batcher;
 mod driver;
 mod failures;
 mod lane;
-mod progress;
 #[cfg(test)]
 mod tests;
 mod writer;
@@ -16,8 +15,6 @@ use anabranch_types::limits::RECORD_BYTES_MAX;
 use batcher::Identity;
 use bytes::Bytes;
 use driver::{Command, Waiter};
-use failures::Flush;
-use std::ops::RangeInclusive;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -152,7 +149,7 @@ pub struct ProducerMetrics {
     pub records_retried: u64,
     /// Records written as the server counts them. An aggregate is one.
     pub kinesis_records_stored: u64,
-    /// Aggregates that were resent because a reshard put them in the wrong shard.
+    /// Aggregates that were packed again, because a reshard had divided their keys.
     pub aggregates_misrouted: u64,
     /// The latest error that is being retried. A written record clears it.
     pub last_error: Option<Error>,
@@ -183,7 +180,8 @@ fn stopped() -> Error {
 ///
 /// Records with the same partition key are written in the order of their `put` calls, also across retries and
 /// reshards. A retry stores its record once, within the cluster's deduplication window. A record that fails does not
-/// stop later ones, and is logged. A stream with `AUTO` record distribution keeps no order.
+/// stop later ones, and is logged. While nothing fails, each shard also has the order of the calls, whatever their keys.
+/// A stream with `AUTO` record distribution keeps no order.
 ///
 /// ```
 /// # #[tokio::main(flavor = "current_thread")]
@@ -251,41 +249,23 @@ impl Producer {
         let bytes = (record.bytes() + RECORD_OVERHEAD_BYTES).min(self.memory_bytes) as u32;
         let memory = Arc::clone(&self.memory).acquire_many_owned(bytes).await.map_err(|_| stopped())?;
         let (result, receipt) = oneshot::channel();
-        let put = Command::Put(record, identity, Waiter { result, _memory: memory });
+        let put = Command::Put(record, identity, Waiter { result, task: tokio::task::try_id(), _memory: memory });
         self.commands.send(put).await.map_err(|_| stopped())?;
         Ok(Receipt(receipt))
     }
 
     /// Sends the buffered records at once, and waits until every record put before this call has its result.
     ///
-    /// It does not show whether they were stored. [`Producer::try_flush`] does. In an outage, it waits for as long as
-    /// [`ProducerConfig::retry`] allows. Cancelling it ends only the wait, and the records are still sent.
-    pub async fn flush(&self) {
-        let _ = self.flush_as(false).await;
-    }
-
-    /// As [`Producer::flush`], with a result. If it is cancelled, the next call reports its failure.
+    /// In an outage, it waits for as long as [`ProducerConfig::retry`] allows. If it is cancelled, the records are still
+    /// sent, and the next call reports their failure.
     ///
     /// # Errors
     /// The first failure since the last `try_flush`, or else that of a record that this call has waited for. If tasks
-    /// share the producer, another task's call can take an earlier failure, so only a [`Receipt`] is exact for them.
+    /// share the producer, it also returns a failure of this task's records that another task's call has taken.
     pub async fn try_flush(&self) -> Result<(), Error> {
-        self.flush_as(true).await
-    }
-
-    async fn flush_as(&self, is_checked: bool) -> Result<(), Error> {
         let (done, result) = oneshot::channel();
-        self.commands.send(Command::Flush(Flush { done, is_checked })).await.map_err(|_| stopped())?;
+        self.commands.send(Command::Flush(done, tokio::task::try_id())).await.map_err(|_| stopped())?;
         result.await.map_err(|_| stopped())?
-    }
-
-    /// The explicit hash keys around `hash_key` among which the records of one partition key and shard keep their order.
-    #[doc(hidden)]
-    pub fn ordered_range(hash_key: u128) -> RangeInclusive<u128> {
-        let starts = || batcher::plain_lanes().map(|start| start.0);
-        let start = starts().filter(|start| *start <= hash_key).last().unwrap_or(0);
-        let end = starts().find(|next| *next > hash_key).map_or(u128::MAX, |next| next - 1);
-        start..=end
     }
 
     /// A snapshot of the counters.

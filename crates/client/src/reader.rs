@@ -42,8 +42,6 @@ pub struct ReaderConfig {
     pub until: Option<SystemTime>,
     /// Ends each shard at its newest record instead of waiting for more. Default: `false`.
     pub stop_at_newest: bool,
-    /// Whether to log and count the dropped parts of aggregates. Default: `true`.
-    pub report_dropped_parts: bool,
 }
 
 impl ReaderConfig {
@@ -56,7 +54,6 @@ impl ReaderConfig {
             after: None,
             until: None,
             stop_at_newest: false,
-            report_dropped_parts: true,
         }
     }
 
@@ -175,10 +172,7 @@ impl Reader {
         while let Some((shard, received)) = self.reads.next().await {
             let shard_id = Arc::clone(&shard.follower.shard_id);
             let message = received?;
-            let (mut records, dropped) = record::unpack(message.records, self.lineage.range(&shard_id));
-            if self.config.report_dropped_parts {
-                self.followers.client.monitor.dropped(&shard_id, dropped);
-            }
+            let mut records = record::unpack(message.records);
 
             let late = self.config.until.and_then(|until| records.iter().position(|record| record.arrival >= until));
             if let Some(late) = late {
@@ -223,9 +217,10 @@ impl Reader {
         let followers = Arc::clone(&self.followers);
         let until = self.waits_until.filter(|_| !shard.stops_at_newest);
         self.reads.push(Box::pin(async move {
-            let received = shard.next_message(&followers, until).await;
-            if let Ok(message) = &received {
+            let mut received = shard.next_message(&followers, until).await;
+            if let Ok(message) = &mut received {
                 shard.check_expiry(&followers, message).await;
+                followers.remove_resent(&shard.follower.shard_id, &mut message.records).await;
             }
             (shard, received)
         }));
@@ -256,12 +251,6 @@ impl ShardRead {
         if message.records.is_empty() && message.millis_behind_latest == 0 {
             self.watch.reset();
         }
-    }
-}
-
-impl Drop for Reader {
-    fn drop(&mut self) {
-        self.followers.client.monitor.flush();
     }
 }
 
@@ -317,10 +306,6 @@ impl Lineage {
             self.candidates.insert(shard_id.clone());
             self.unfinished.insert(shard_id, (range, false));
         }
-    }
-
-    fn range(&self, shard_id: &str) -> HashKeyRange {
-        self.unfinished.get(shard_id).map_or(HashKeyRange::FULL, |(range, _)| *range)
     }
 
     fn finish(&mut self, shard_id: &str) {

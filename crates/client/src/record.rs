@@ -2,7 +2,7 @@
 
 use crate::aggregation;
 use crate::proto::{self, group_start::At};
-use anabranch_types::{HashKeyRange, SequenceNumber};
+use anabranch_types::SequenceNumber;
 use bytes::Bytes;
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -144,17 +144,12 @@ pub(crate) fn numeric(number: &str) -> (usize, &str) {
     (number.len(), number)
 }
 
-pub(crate) fn has_aggregate(stored: &[Record]) -> bool {
-    stored.iter().any(|record| aggregation::has_magic(&record.data))
-}
-
-/// De-aggregates the stored records of a shard with the hash keys `range`. Also returns how many parts may be lost.
-pub(crate) fn unpack(stored: Vec<Record>, range: HashKeyRange) -> (Vec<Record>, u64) {
-    if !has_aggregate(&stored) {
-        return (stored, 0);
+/// Replaces each aggregate with its parts.
+pub(crate) fn unpack(stored: Vec<Record>) -> Vec<Record> {
+    if !stored.iter().any(|record| aggregation::has_magic(&record.data)) {
+        return stored;
     }
 
-    let mut dropped = 0;
     let mut records = Vec::with_capacity(stored.len());
     for whole in stored {
         let record = |sub_sequence_number, partition_key, data, is_last_part| {
@@ -162,10 +157,9 @@ pub(crate) fn unpack(stored: Vec<Record>, range: HashKeyRange) -> (Vec<Record>, 
             let arrival = whole.arrival;
             Record { sequence_number, sub_sequence_number, partition_key, data, arrival, is_last_part }
         };
-        match aggregation::decode_counting(&whole.data, range) {
+        match aggregation::decode(&whole.data) {
             None => records.push(whole),
-            Some((parts, misrouted)) => {
-                dropped += misrouted;
+            Some(parts) => {
                 let count = parts.len();
                 let parts = parts.into_iter().enumerate();
                 records
@@ -173,7 +167,7 @@ pub(crate) fn unpack(stored: Vec<Record>, range: HashKeyRange) -> (Vec<Record>, 
             }
         }
     }
-    (records, dropped)
+    records
 }
 
 #[cfg(test)]

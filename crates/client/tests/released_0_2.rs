@@ -410,10 +410,6 @@ async fn producer_put_as(it: &Producer, writer: &Writer, number: u64, record: Us
     sendable(Producer::put_as(it, writer, number, record)).await
 }
 
-async fn producer_flush(it: &Producer) {
-    sendable(Producer::flush(it)).await
-}
-
 fn producer_metrics(it: &Producer) -> ProducerMetrics {
     Producer::metrics(it)
 }

@@ -66,7 +66,6 @@ open_struct! { ConsumerConfig { report_expiry: bool } }
 open_struct! { ErasingNode { id: u64, name: String, is_down: bool, obstacle: Option<String> } }
 open_struct! { ProducerConfig { reopen_by_name: bool } }
 open_struct! { ReadMetrics { dropped_parts: u64, retention_gaps: u64, shards_waiting_for_key: u64 } }
-open_struct! { ReaderConfig { report_dropped_parts: bool } }
 open_struct! { StreamStorage {
     stored_bytes: Option<u64>, cap: StreamCap, cap_bytes: Option<NonZeroU64>, is_protected: bool,
     tier: Option<StreamTier>,

@@ -58,6 +58,34 @@ def a_range_has_the_sequence_numbers_that_readers_see_and_a_resend_gets_them_aga
     assert sorted(stored(node.api, stream)) == sorted(zip([number for _, number in results], data, strict=True))
 
 
+def a_call_reports_its_shards_and_rejects_a_record_whose_span_a_split_has_divided(node, client, stream):
+    requests = queue.SimpleQueue()
+
+    def put(number, end):
+        span = {"number": number, "hash_keys": {"start": "0", "end": str(end)}}
+        record = _record(b"key-%d" % number, b"%d" % number, hash_key=0)
+        batch = {"batch": number, "first_number": number, "packed_records": record, "spans": [span]}
+        requests.put(pb.ProduceRequest(batch=batch))
+        for response in responses:
+            starts.extend([response.shard_starts] if response.shard_starts else [])
+            if response.finished_batches:
+                return [failed.error.code for failed in response.failed]
+        raise AssertionError("the call ended")
+
+    with grpc.insecure_channel(node.api.removeprefix("http://")) as channel:
+        requests.put(pb.ProduceRequest(open={"stream": {"name": stream}, "packed": True, "report_shards": True}))
+        responses = rpc.RecordsStub(channel).Produce(iter(requests.get, None))
+        starts = []
+        assert put(0, 2**128 - 1) == []
+        reshard(client, stream, is_split=True)
+        middle = int(client.list_shards(StreamName=stream)["Shards"][2]["HashKeyRange"]["StartingHashKey"])
+        assert put(1, middle) == ["OutsideShardException"]
+        assert put(2, middle - 1) == []
+        requests.put(None)
+    assert (starts[0], starts[-1]) == (bytes(16), bytes(16) + middle.to_bytes(16, "big"))
+    assert sorted(data for _, data in stored(node.api, stream)) == [b"0", b"2"]
+
+
 def each_key_keeps_its_order_through_throttling_and_reshards(own_node):
     node, client, stream = own_node, clients.kinesis(own_node.api), "limited"
     client.create_stream(StreamName=stream, ShardCount=1)

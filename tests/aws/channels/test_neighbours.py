@@ -1,9 +1,6 @@
 """Channels with other producers' aggregates, disabled keys, and stores that hang, deny or need the bucket in the host."""
 
-import base64
-import gzip
 import hashlib
-import json
 import threading
 import time
 from types import SimpleNamespace
@@ -43,7 +40,7 @@ def _field(number, value):
     return bytes([number << 3 | 2, len(value)]) + value
 
 
-def the_misrouted_parts_of_an_aggregate_become_dead_letters(store, start_node):
+def an_aggregate_with_keys_of_several_shards_is_delivered_whole(store, start_node):
     api = start_node(environment=store.variables).api
     arn = _archive(api)
     keys = [b"user-%d" % number for number in range(100)]
@@ -52,13 +49,8 @@ def the_misrouted_parts_of_an_aggregate_become_dead_letters(store, start_node):
     _put(api, b"\xf3\x89\x9a\xc2" + message + hashlib.md5(message).digest())
 
     status = wait_for_delivery(api, arn, lambda own: own.delivered_records)
-    inside = [number for number, key in enumerate(keys) if hashlib.md5(key).digest()[0] < 64]
-    letters = store.lines("/errors/", gzip.decompress)
-    outside = [json.loads(base64.b64decode(letter["data_base64"]))["n"] for letter in letters]
-    assert store.numbers("/kinesis-channel/") == inside
-    assert sorted(inside + outside) == list(range(100))
-    assert status.dead_letter_records == len(outside)
-    assert all(letter["error"].startswith("misrouted") for letter in letters)
+    assert store.numbers("/kinesis-channel/") == list(range(100))
+    assert status.dead_letter_records == 0
 
 
 def a_hanging_bucket_does_not_delay_the_channels_of_another(store, start_node):

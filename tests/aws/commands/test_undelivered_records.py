@@ -1,6 +1,5 @@
 """The reading commands report the records that they skip, and wait for those that can come back."""
 
-import re
 import sys
 
 import clients
@@ -39,25 +38,17 @@ def _start(triggers, command):
 
 
 @pytest.mark.parametrize("command", READERS)
-def dropped_parts_of_aggregates_are_counted_in_a_warning(node, client, new_name, tmp_path, command):
+def the_parts_of_an_aggregate_are_delivered_whichever_shard_has_it(node, client, new_name, tmp_path, command):
     stream = new_name()
     client.create_stream(StreamName=stream, ShardCount=2)
-    elsewhere = {"PartitionKey": "a", "ExplicitHashKey": str(hashed("k") ^ 1 << 127)}
+    elsewhere = {"ExplicitHashKey": str(hashed("k") ^ 1 << 127)}
     with Triggers(node.api, stream, tmp_path) as triggers:
         reader = _start(triggers, command)
-        client.put_record(StreamName=stream, **aggregate("k", [b"kept"]))
-        reader.printed("kept")
-        for number in range(3):
-            client.put_record(StreamName=stream, **aggregate("k", [b"lost", b"lost"]) | elsewhere)
-            client.put_record(StreamName=stream, Data=f"after-{number}", **elsewhere)
-            reader.printed(f"after-{number}")
+        client.put_record(StreamName=stream, **aggregate("k", [b"first", b"second"]) | elsewhere)
+        reader.printed("first\nsecond\n")
         reader.stop()
-        last = triggers.commands.error("tail", stream, "--last=10", "--exit-at-end", code=0)
-        assert re.findall(r"total=(\d+)", last)[-1] == "6"
+        assert triggers.commands.output("tail", stream, "--last=10", "--exit-at-end") == b"first\nsecond\n"
     client.delete_stream(StreamName=stream)
-    totals = re.findall(r"dropped parts.*total=(\d+)", reader.stderr.read_text())
-    assert (totals[0], totals[-1]) == ("2", "6")
-    assert "lost" not in reader.stdout.read_text()
 
 
 def a_reader_warns_only_if_it_may_have_missed_expired_records(start_node, tmp_path):

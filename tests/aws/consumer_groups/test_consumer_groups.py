@@ -90,6 +90,14 @@ def the_old_owner_checkpoints_before_a_handover_and_is_fenced_after_it(node, cli
     assert _error(first.checkpoint, old, later)[0] == "ABORTED"
 
 
+def a_renewal_accepts_a_handover_time_of_up_to_an_hour(node, stream):
+    worker = _Worker(node.api, stream, "first")
+    worker.stub.Renew(pb.RenewRequest(worker=worker.worker, handover_time={"seconds": 3600}))
+    for seconds in (-1, 3601):
+        code, details = _error(worker.stub.Renew, pb.RenewRequest(worker=worker.worker, handover_time={"seconds": seconds}))
+        assert code == "INVALID_ARGUMENT" and "handover_time" in details
+
+
 def a_silent_worker_loses_its_shard_and_nothing_after_a_latest_start_is_skipped(node, client, stream):
     _put(client, stream, b"too early")
     silent = _Worker(node.api, stream, "silent", start={"latest": True}, lease_time={"seconds": 2})

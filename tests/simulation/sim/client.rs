@@ -79,6 +79,7 @@ pub fn context(serving: &Serving, request: RequestId) -> RequestContext {
         region: Region::parse("eu-west-1").expect("a region"),
         deadline: serving.env.clock.monotonic() + REQUEST_DEADLINE,
         numbering: anabranch_api::Numbering::None,
+        spans: std::collections::BTreeMap::new(),
         stream_uid: None,
         send_window: None,
     }

@@ -158,10 +158,12 @@ class CheckpointResponse(_message.Message):
     def __init__(self, revoked: _Optional[bool] = ...) -> None: ...
 
 class RenewRequest(_message.Message):
-    __slots__ = ("worker",)
+    __slots__ = ("worker", "handover_time")
     WORKER_FIELD_NUMBER: _ClassVar[int]
+    HANDOVER_TIME_FIELD_NUMBER: _ClassVar[int]
     worker: Worker
-    def __init__(self, worker: _Optional[_Union[Worker, _Mapping]] = ...) -> None: ...
+    handover_time: _duration_pb2.Duration
+    def __init__(self, worker: _Optional[_Union[Worker, _Mapping]] = ..., handover_time: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ...) -> None: ...
 
 class RenewResponse(_message.Message):
     __slots__ = ()

@@ -163,36 +163,48 @@ class ProduceRequest(_message.Message):
     def __init__(self, open: _Optional[_Union[ProduceOpen, _Mapping]] = ..., batch: _Optional[_Union[ProduceBatch, _Mapping]] = ..., acknowledge_failure: _Optional[_Union[AcknowledgeFailure, _Mapping]] = ...) -> None: ...
 
 class ProduceOpen(_message.Message):
-    __slots__ = ("stream", "record_timeout", "writer_id", "packed", "unique_numbers", "stream_uid")
+    __slots__ = ("stream", "record_timeout", "writer_id", "packed", "unique_numbers", "stream_uid", "report_shards")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     RECORD_TIMEOUT_FIELD_NUMBER: _ClassVar[int]
     WRITER_ID_FIELD_NUMBER: _ClassVar[int]
     PACKED_FIELD_NUMBER: _ClassVar[int]
     UNIQUE_NUMBERS_FIELD_NUMBER: _ClassVar[int]
     STREAM_UID_FIELD_NUMBER: _ClassVar[int]
+    REPORT_SHARDS_FIELD_NUMBER: _ClassVar[int]
     stream: _common_pb2.StreamRef
     record_timeout: _duration_pb2.Duration
     writer_id: bytes
     packed: bool
     unique_numbers: bool
     stream_uid: int
-    def __init__(self, stream: _Optional[_Union[_common_pb2.StreamRef, _Mapping]] = ..., record_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., writer_id: _Optional[bytes] = ..., packed: _Optional[bool] = ..., unique_numbers: _Optional[bool] = ..., stream_uid: _Optional[int] = ...) -> None: ...
+    report_shards: bool
+    def __init__(self, stream: _Optional[_Union[_common_pb2.StreamRef, _Mapping]] = ..., record_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., writer_id: _Optional[bytes] = ..., packed: _Optional[bool] = ..., unique_numbers: _Optional[bool] = ..., stream_uid: _Optional[int] = ..., report_shards: _Optional[bool] = ...) -> None: ...
 
 class ProduceBatch(_message.Message):
-    __slots__ = ("batch", "records", "settled_below", "writers", "packed_records", "first_number")
+    __slots__ = ("batch", "records", "settled_below", "writers", "packed_records", "first_number", "spans")
     BATCH_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     SETTLED_BELOW_FIELD_NUMBER: _ClassVar[int]
     WRITERS_FIELD_NUMBER: _ClassVar[int]
     PACKED_RECORDS_FIELD_NUMBER: _ClassVar[int]
     FIRST_NUMBER_FIELD_NUMBER: _ClassVar[int]
+    SPANS_FIELD_NUMBER: _ClassVar[int]
     batch: int
     records: _containers.RepeatedCompositeFieldContainer[ProduceRecord]
     settled_below: int
     writers: _containers.RepeatedCompositeFieldContainer[ProduceWriter]
     packed_records: bytes
     first_number: int
-    def __init__(self, batch: _Optional[int] = ..., records: _Optional[_Iterable[_Union[ProduceRecord, _Mapping]]] = ..., settled_below: _Optional[int] = ..., writers: _Optional[_Iterable[_Union[ProduceWriter, _Mapping]]] = ..., packed_records: _Optional[bytes] = ..., first_number: _Optional[int] = ...) -> None: ...
+    spans: _containers.RepeatedCompositeFieldContainer[ProduceSpan]
+    def __init__(self, batch: _Optional[int] = ..., records: _Optional[_Iterable[_Union[ProduceRecord, _Mapping]]] = ..., settled_below: _Optional[int] = ..., writers: _Optional[_Iterable[_Union[ProduceWriter, _Mapping]]] = ..., packed_records: _Optional[bytes] = ..., first_number: _Optional[int] = ..., spans: _Optional[_Iterable[_Union[ProduceSpan, _Mapping]]] = ...) -> None: ...
+
+class ProduceSpan(_message.Message):
+    __slots__ = ("number", "hash_keys")
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    HASH_KEYS_FIELD_NUMBER: _ClassVar[int]
+    number: int
+    hash_keys: _common_pb2.HashKeyRange
+    def __init__(self, number: _Optional[int] = ..., hash_keys: _Optional[_Union[_common_pb2.HashKeyRange, _Mapping]] = ...) -> None: ...
 
 class ProduceWriter(_message.Message):
     __slots__ = ("writer_id", "settled_below")
@@ -221,7 +233,7 @@ class AcknowledgeFailure(_message.Message):
     def __init__(self, number: _Optional[int] = ...) -> None: ...
 
 class ProduceResponse(_message.Message):
-    __slots__ = ("stored", "failed", "finished_batches", "credits", "packed", "stored_ranges", "stream_uid")
+    __slots__ = ("stored", "failed", "finished_batches", "credits", "packed", "stored_ranges", "stream_uid", "shard_starts")
     STORED_FIELD_NUMBER: _ClassVar[int]
     FAILED_FIELD_NUMBER: _ClassVar[int]
     FINISHED_BATCHES_FIELD_NUMBER: _ClassVar[int]
@@ -229,6 +241,7 @@ class ProduceResponse(_message.Message):
     PACKED_FIELD_NUMBER: _ClassVar[int]
     STORED_RANGES_FIELD_NUMBER: _ClassVar[int]
     STREAM_UID_FIELD_NUMBER: _ClassVar[int]
+    SHARD_STARTS_FIELD_NUMBER: _ClassVar[int]
     stored: _containers.RepeatedCompositeFieldContainer[ProduceStored]
     failed: _containers.RepeatedCompositeFieldContainer[ProduceFailed]
     finished_batches: _containers.RepeatedScalarFieldContainer[int]
@@ -236,7 +249,8 @@ class ProduceResponse(_message.Message):
     packed: bool
     stored_ranges: _containers.RepeatedCompositeFieldContainer[ProduceStoredRange]
     stream_uid: int
-    def __init__(self, stored: _Optional[_Iterable[_Union[ProduceStored, _Mapping]]] = ..., failed: _Optional[_Iterable[_Union[ProduceFailed, _Mapping]]] = ..., finished_batches: _Optional[_Iterable[int]] = ..., credits: _Optional[_Union[ProduceCredits, _Mapping]] = ..., packed: _Optional[bool] = ..., stored_ranges: _Optional[_Iterable[_Union[ProduceStoredRange, _Mapping]]] = ..., stream_uid: _Optional[int] = ...) -> None: ...
+    shard_starts: bytes
+    def __init__(self, stored: _Optional[_Iterable[_Union[ProduceStored, _Mapping]]] = ..., failed: _Optional[_Iterable[_Union[ProduceFailed, _Mapping]]] = ..., finished_batches: _Optional[_Iterable[int]] = ..., credits: _Optional[_Union[ProduceCredits, _Mapping]] = ..., packed: _Optional[bool] = ..., stored_ranges: _Optional[_Iterable[_Union[ProduceStoredRange, _Mapping]]] = ..., stream_uid: _Optional[int] = ..., shard_starts: _Optional[bytes] = ...) -> None: ...
 
 class ProduceStoredRange(_message.Message):
     __slots__ = ("shard_id", "first_sequence_number", "numbers")

@@ -58,6 +58,7 @@ impl Call {
             region: self.caller.region.clone(),
             deadline,
             numbering: Numbering::None,
+            spans: std::collections::BTreeMap::new(),
             stream_uid: None,
             send_window: Some(self.send_window.clone()),
         }

@@ -124,6 +124,7 @@ pub(crate) const fn status_code(code: ErrorCode) -> Code {
         | ErrorCode::KmsOptInRequired
         | ErrorCode::DryRunOperation
         | ErrorCode::NumberSettled
+        | ErrorCode::OutsideShard
         | ErrorCode::ResourceInUse => Code::FailedPrecondition,
         ErrorCode::CorruptRecords => Code::DataLoss,
         ErrorCode::LeaseLost => Code::Aborted,

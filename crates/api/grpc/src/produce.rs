@@ -12,6 +12,7 @@ mod record;
 mod results;
 mod sequencer;
 mod session;
+mod shards;
 #[cfg(test)]
 mod tests;
 mod writers;

@@ -76,6 +76,17 @@ impl HashKeyRange {
         self.start <= key && key <= self.end
     }
 
+    /// Whether it contains every key of `other`.
+    pub fn covers(&self, other: HashKeyRange) -> bool {
+        self.start <= other.start && other.end <= self.end
+    }
+
+    /// The smallest range that contains all `keys`. `None` if there are none.
+    pub fn spanning(keys: impl IntoIterator<Item = HashKey>) -> Option<Self> {
+        let ranges = keys.into_iter().map(|key| HashKeyRange { start: key, end: key });
+        ranges.reduce(|all, next| HashKeyRange { start: all.start.min(next.start), end: all.end.max(next.end) })
+    }
+
     /// Divides the whole space into `count` ranges of floor(2^128 / count) keys. The last one includes the remainder.
     /// Source: recorded behaviour of CreateStream.
     pub fn tiles(count: NonZeroU32) -> Vec<HashKeyRange> {

@@ -9,19 +9,19 @@ use super::ready::Ready;
 use super::session::Group;
 use crate::expiry::{ExpiryWatch, Mark};
 use crate::follower::Follower;
+use crate::proto::consume_response::Granted;
 use crate::proto::starting_position::Start as At;
 use crate::proto::{self, CheckpointRequest, RecordPosition, Release};
-use crate::record::{has_aggregate, numeric, unpack};
+use crate::record::{numeric, unpack};
 use crate::{Batch, Error, ErrorKind, Position, Record, Start, TrimGap};
-use anabranch_types::HashKeyRange;
 use futures::future::BoxFuture;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, UNIX_EPOCH};
-use tokio::sync::{Mutex, oneshot, watch};
+use tokio::sync::{Mutex, watch};
 use tokio::time::timeout;
 
-/// How often in a lease time a lease is confirmed while its events are late.
+/// How often in a lease time a lease is confirmed during a handover, or while its events are late.
 const CONFIRMATIONS: u32 = 4;
 
 /// What happens next to a [`Lease`]. Every event but `Records` is final, and is repeated by later calls.
@@ -31,12 +31,12 @@ pub enum Event {
     Records(Batch),
     /// All records of a closed shard were delivered. Call [`Lease::finish`], so that its children can start.
     ShardEnded,
-    /// Another worker is waiting for the shard, or this one must join again. Call [`Lease::release`] within the lease
-    /// time. It stores the position from [`Lease::mark_processed`], so that needs no checkpoint of its own.
+    /// Another worker is waiting for the shard, or this one must join again. Finish the current record, and call
+    /// [`Lease::release`]. It stores the position from [`Lease::mark_processed`], so that needs no checkpoint of its own.
     HandoverRequested,
     /// [`Consumer::shutdown`](super::Consumer::shutdown) was called. Call [`Lease::release`], as in a handover.
     ShutdownRequested,
-    /// The lease has ended, and checkpoints fail. Drop it.
+    /// The lease has ended, and checkpoints fail. Drop it, so that this worker can get the shard back.
     LeaseLost,
 }
 
@@ -44,7 +44,8 @@ pub enum Event {
 #[derive(Debug)]
 pub(super) struct Shared {
     group: Arc<Group>,
-    id: proto::Lease,
+    pub id: proto::Lease,
+    generation: u64,
     pub queue: watch::Sender<Queue>,
     /// The stored checkpoint. It is locked during a call, so that checkpoints reach the server in order.
     stored: Mutex<Option<Position>>,
@@ -67,8 +68,6 @@ pub struct Lease {
     refetch: Option<Refetch>,
     expiry: Option<ExpiryWatch>,
     trimmed: Option<TrimGap>,
-    /// Dropping it tells the lease's task to hand the shard over.
-    _held: oneshot::Sender<()>,
 }
 
 /// Reads the records again that the session has dropped, because the queue was full.
@@ -92,7 +91,7 @@ impl Lease {
     pub(super) fn new(
         group: &Arc<Group>,
         id: proto::Lease,
-        checkpoint: Option<RecordPosition>,
+        Granted { checkpoint, generation, .. }: Granted,
     ) -> (Lease, Arc<Shared>, impl Future<Output = ()> + use<>) {
         // For a shard without a checkpoint, the grant has the group's start in that field.
         let start = checkpoint.as_ref().and_then(Start::of_grant);
@@ -101,9 +100,9 @@ impl Lease {
 
         let shard_id = id.shard_id.as_str().into();
         let stored = Mutex::new(initial_checkpoint.clone());
-        let shared = Arc::new(Shared { group: Arc::clone(group), id, queue: watch::Sender::default(), stored });
-        let (held, dropped) = oneshot::channel();
-        let task = Arc::clone(&shared).run_in_background(dropped);
+        let queue = watch::Sender::default();
+        let shared = Arc::new(Shared { group: Arc::clone(group), id, generation, queue, stored });
+        let task = Arc::clone(&shared).run_in_background();
 
         // The point from which records could have expired unread.
         let mark = match (&initial_checkpoint, start) {
@@ -124,9 +123,26 @@ impl Lease {
             delivered: Vec::new(),
             refetch: None,
             trimmed: None,
-            _held: held,
         };
         (lease, shared, task)
+    }
+
+    /// Waits until the application has dropped its `earlier` lease of this shard, and continues after its progress.
+    pub(super) async fn succeed(&mut self, earlier: &Shared) {
+        drop(timeout(self.shared.group.handover_time(), earlier.dropped()).await);
+
+        // After a reset, or a restore of an older state, the group's position counts.
+        let processed = earlier.processed();
+        let stored = earlier.stored.try_lock().map(|stored| stored.clone());
+        let has_not_moved_back = stored.is_ok_and(|stored| stored <= self.initial_checkpoint);
+        if earlier.generation == self.shared.generation
+            && has_not_moved_back
+            && let Some(processed) = processed.filter(|processed| Some(processed) > self.initial_checkpoint.as_ref())
+        {
+            self.mark_processed(processed.clone());
+            self.initial_checkpoint = Some(processed);
+            self.start = None;
+        }
     }
 
     /// The shard's ID.
@@ -163,6 +179,12 @@ impl Lease {
 
     /// Completes once the lease has ended, and another worker may own the shard. Use it to abort work in flight.
     pub fn lost(&self) -> impl Future<Output = ()> + use<> {
+        self.shared.stopped(Stop::Lapsed)
+    }
+
+    /// Like [`lost`](Self::lost), but an outage completes it only after the handover time. The worker usually gets its
+    /// shards back after an outage, so work that is aborted by this instead does not repeat.
+    pub fn fenced(&self) -> impl Future<Output = ()> + use<> {
         self.shared.stopped(Stop::Lost)
     }
 
@@ -181,7 +203,7 @@ impl Lease {
             () = ending => Ok(match self.shared.queue.borrow().stop {
                 Some(Stop::Handover) => Event::HandoverRequested,
                 Some(Stop::Shutdown) => Event::ShutdownRequested,
-                Some(Stop::Lost) | None => Event::LeaseLost,
+                Some(Stop::Lapsed | Stop::Lost) | None => Event::LeaseLost,
             }),
             event = self.read() => event,
         }
@@ -221,16 +243,17 @@ impl Lease {
         // All waits come before the records leave `received`, which keeps this cancel-safe.
         let group = &self.shared.group;
         let deaggregate = group.config.deaggregate;
-        let stored = self.received.as_ref().map_or(&[][..], |received| &received.records[..]);
-        let needs_range = deaggregate && has_aggregate(stored);
-        let range = if needs_range { group.range(&self.shard_id).await? } else { HashKeyRange::FULL };
-        if let Some(watch) = &mut self.expiry {
-            watch.pass(&group.followers, &self.shard_id, stored).await;
+        if let Some(received) = &mut self.received {
+            if let Some(watch) = &mut self.expiry {
+                watch.pass(&group.followers, &self.shard_id, &received.records).await;
+            }
+            if deaggregate {
+                group.followers.remove_resent(&self.shard_id, &mut received.records).await;
+            }
         }
 
         let Some(Received { records: stored, lag_ms, at }) = self.received.take() else { return Ok(Step::Progress) };
-        let (mut records, dropped) = if deaggregate { unpack(stored, range) } else { (stored, 0) };
-        group.followers.client.monitor.dropped(&self.shard_id, dropped);
+        let mut records = if deaggregate { unpack(stored) } else { stored };
 
         // A checkpoint inside an aggregate makes the server send all of that aggregate again.
         if let Some(checkpoint) = &self.initial_checkpoint {
@@ -337,13 +360,18 @@ impl Lease {
     /// Stores a checkpoint durably. A position at or before the stored checkpoint changes nothing.
     ///
     /// It waits for an earlier checkpoint of this lease, and then until a majority of the replicas has the new one. If
-    /// it is cancelled or fails with a transient error, the checkpoint may be stored or not. Repeating it is safe.
+    /// it is cancelled or fails with a transient error, the checkpoint may be stored or not. Repeating it is safe. A
+    /// position that could not be stored counts as [marked](Self::mark_processed).
     ///
     /// # Errors
     /// [`ErrorKind::LeaseLost`], [`ErrorKind::InvalidArgument`] for a position of another shard, or a transient error
     /// that outlasted the client's retry time.
     pub async fn checkpoint(&self, position: Position) -> Result<(), Error> {
-        self.shared.store(Some(position), Release::Unspecified).await
+        let stored = self.shared.store(Some(position.clone()), Release::Unspecified).await;
+        if stored.as_ref().is_err_and(|error| error.kind() != ErrorKind::InvalidArgument) {
+            self.mark_processed(position);
+        }
+        stored
     }
 
     /// Stores the position from [`mark_processed`](Self::mark_processed), and hands the shard over to its next owner.
@@ -372,6 +400,7 @@ impl Lease {
 
 impl Drop for Lease {
     fn drop(&mut self) {
+        self.shared.queue.send_modify(|queue| queue.is_dropped = true);
         let queue = self.shared.queue.borrow();
         let stored = self.shared.stored.try_lock().ok().and_then(|stored| stored.clone());
         let done = stored.max(queue.processed.clone());
@@ -400,14 +429,20 @@ impl Shared {
         self.queue.send_modify(|queue| queue.stop(reason));
     }
 
+    /// The server asks for the shard.
+    pub fn revoke(&self) {
+        self.stop(Stop::Handover);
+        self.group.revoked.notify_one();
+    }
+
     /// Stops with `Stop::Lost`, and warns if the application was asked for a handover and has not begun it.
     pub fn lose(&self) {
         self.queue.send_modify(|queue| {
             if queue.stop == Some(Stop::Handover) && !queue.has_tried_release {
                 tracing::warn!(
                     shard = self.id.shard_id,
-                    "the handler has outlasted its lease in a handover, so the next owner may process the same records \
-                     meanwhile; raise the lease time, or use smaller batches"
+                    "the handler has outlasted the limit of a handover, so the next owner may process the same records \
+                     meanwhile; use smaller batches"
                 );
             }
             queue.stop(Stop::Lost);
@@ -417,10 +452,24 @@ impl Shared {
     /// Stops the lease if the renewals have failed for a lease time. The session does that too, but after a pause of
     /// the whole process, the application may run first.
     fn stop_if_lapsed(&self) {
-        let is_lost = self.queue.borrow().stop == Some(Stop::Lost);
-        if !is_lost && self.group.tenure.lock().has_lapsed() {
-            self.stop(Stop::Lost);
+        if !self.has_ended() && self.group.tenure.lock().has_lapsed() {
+            self.stop(Stop::Lapsed);
         }
+    }
+
+    fn has_ended(&self) -> bool {
+        self.queue.borrow().stop >= Some(Stop::Lapsed)
+    }
+
+    /// Whether the next lease of this shard must wait for this one, or continue after it.
+    pub fn needs_successor(&self) -> bool {
+        let is_stored = || self.stored.try_lock().is_ok_and(|stored| *stored >= self.processed());
+        let is_dropped = self.queue.borrow().is_dropped;
+        !is_dropped || !is_stored()
+    }
+
+    async fn dropped(&self) {
+        drop(self.queue.subscribe().wait_for(|queue| queue.is_dropped).await);
     }
 
     /// Completes once the lease has stopped for the reason `at_least`, or a greater one.
@@ -448,7 +497,7 @@ impl Shared {
     fn store(&self, position: Option<Position>, release: Release) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async move {
             let mut stored = self.stored.lock().await;
-            if self.queue.borrow().stop == Some(Stop::Lost) {
+            if self.has_ended() {
                 return Err(Error::new(ErrorKind::LeaseLost, format!("the lease on {} has ended", self.id.shard_id)));
             }
 
@@ -478,7 +527,7 @@ impl Shared {
         let result = client.call(request, |c, request| async move { c.groups().checkpoint(request).await }).await;
         match &result {
             Ok(_) if release != Release::Unspecified => self.stop(Stop::Lost),
-            Ok(response) if response.revoked => self.stop(Stop::Handover),
+            Ok(response) if response.revoked => self.revoke(),
             Err(error) if error.kind() == ErrorKind::LeaseLost => self.lose(),
             _ => {}
         }
@@ -493,32 +542,40 @@ impl Shared {
     }
 
     /// The lease's own task. It ends with the lease.
-    async fn run_in_background(self: Arc<Self>, dropped: oneshot::Receiver<()>) {
+    async fn run_in_background(self: Arc<Self>) {
         tokio::select! {
-            () = self.store_until_released(dropped) => {}
-            () = self.confirm_while_events_are_late() => {}
+            biased;
+            () = self.stopped(Stop::Lapsed) => {}
+            () = self.store_until_released() => {}
+            () = self.keep_confirming() => {}
+        }
+
+        // A call of the handler may outlast an outage, but not without a limit.
+        tokio::select! {
+            () = self.stopped(Stop::Lost) => {}
+            _ = timeout(self.group.handover_time(), self.dropped()) => self.stop(Stop::Lost),
         }
     }
 
-    async fn confirm_while_events_are_late(&self) {
+    /// A confirmation makes a handover wait for the handler. It also reveals a revocation whose event is late.
+    async fn keep_confirming(&self) {
         loop {
             let pause = self.group.tenure.lock().lease_time / CONFIRMATIONS;
             tokio::time::sleep(pause).await;
-            if self.group.tenure.lock().are_events_late() {
+            let is_stopping = self.queue.borrow().stop.is_some();
+            if is_stopping || self.group.tenure.lock().are_events_late() {
                 self.confirm().await;
             }
         }
     }
 
     /// Stores the marked position at each interval. When the application drops the lease, it hands the shard over.
-    async fn store_until_released(self: &Arc<Self>, mut dropped: oneshot::Receiver<()>) {
+    async fn store_until_released(&self) {
         let interval = self.group.config.checkpoint_interval.map(|interval| interval.max(Duration::from_millis(1)));
-        let mut lost = std::pin::pin!(self.stopped(Stop::Lost));
         loop {
             let release = tokio::select! {
                 biased;
-                () = &mut lost => return,
-                _ = &mut dropped => Release::HandOver,
+                () = self.dropped() => Release::HandOver,
                 () = tokio::time::sleep(interval.unwrap_or_default()), if interval.is_some() => Release::Unspecified,
             };
 
@@ -526,7 +583,7 @@ impl Shared {
                 self.report_failure(error, release).await;
             }
             if release == Release::HandOver {
-                return self.stop(Stop::Lost);
+                return;
             }
         }
     }

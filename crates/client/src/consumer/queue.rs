@@ -48,6 +48,8 @@ pub(super) enum Stop {
     Handover,
     /// The same, because the application has called `shutdown`.
     Shutdown,
+    /// The worker cannot renew the lease, or has joined again. It may get the shard back.
+    Lapsed,
     /// The worker no longer owns the shard, whether it has released or lost it.
     Lost,
 }
@@ -59,6 +61,8 @@ pub(super) struct Queue {
     pub stop: Option<Stop>,
     /// The position from `mark_processed`.
     pub processed: Option<Position>,
+    /// Whether the application has given up its [`Lease`](super::Lease).
+    pub is_dropped: bool,
     /// Set before the call that ends the lease, and kept if that fails. It only suppresses warnings.
     pub has_tried_release: bool,
     /// Counts the shard as waiting for a master key, from that error until the next item.

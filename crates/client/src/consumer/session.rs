@@ -11,18 +11,17 @@ use crate::latest::convert;
 use crate::patience::Patience;
 use crate::proto::consume_response::{Event, Granted, Heartbeat, Unreadable};
 use crate::proto::{self, ConsumeRequest, ConsumeResponse, LeaveRequest, RenewRequest, Worker};
-use crate::streams::hash_key_range;
 use crate::{Client, Connection, Error, ErrorKind, TrimGap, group_ref, stream_ref};
 use anabranch_proto::latest::{self, consume_response::Event as LatestEvent};
 use anabranch_runtime::transfer_time;
-use anabranch_types::HashKeyRange;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use std::collections::HashMap;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::task::TaskTracker;
@@ -44,8 +43,8 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(15);
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// A membership that lasted this long has worked, so the pauses before the next joins start short again.
 const STABLE_AFTER: Duration = Duration::from_secs(5);
-/// The listings after which a shard that is missing from them counts as expired.
-const LISTINGS_MAX: usize = 6;
+/// The server's limit for a handover, unless the worker raises it.
+const HANDOVER_TIME: Duration = Duration::from_secs(300);
 /// How long the listing of the groups may delay the first join.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(2);
 const LAPSED: &str = "the leases could not be renewed in time, so records may repeat; check the cluster's health, and \
@@ -66,7 +65,8 @@ pub(super) struct Group {
     /// Whether the group existed without workers, so that records of shards without a checkpoint may have expired.
     pub was_unattended: bool,
     pub tenure: Mutex<Tenure>,
-    ranges: Mutex<HashMap<String, HashKeyRange>>,
+    /// Notified whenever the server reports that it waits for a lease.
+    pub revoked: Notify,
     control: Mutex<Client>,
 }
 
@@ -76,30 +76,9 @@ impl Group {
         self.control.lock().clone()
     }
 
-    /// The hash keys of a shard. Only aggregated records need them.
-    pub async fn range(&self, shard_id: &str) -> Result<HashKeyRange, Error> {
-        let mut listings = 0;
-        let mut pauses = Pauses::default();
-        loop {
-            if let Some(range) = self.ranges.lock().get(shard_id) {
-                return Ok(*range);
-            }
-            // The caller may stop polling at any time, so this must not hold the lock of the shared connection.
-            match self.followers.client.detached().list_shards(&self.config.stream).await {
-                Ok(shards) => {
-                    listings += 1;
-                    let range = |shard: proto::Shard| (shard.shard_id, hash_key_range(shard.hash_key_range.as_ref()));
-                    let mut ranges = self.ranges.lock();
-                    *ranges = shards.into_iter().map(range).collect();
-                    if ranges.contains_key(shard_id) || listings == LISTINGS_MAX {
-                        return Ok(*ranges.entry(shard_id.to_owned()).or_insert(HashKeyRange::FULL));
-                    }
-                }
-                Err(error) if error.is_retryable() => {}
-                Err(error) => return Err(error),
-            }
-            sleep(pauses.next()).await;
-        }
+    /// How long the application may keep a lease that it should give up.
+    pub fn handover_time(&self) -> Duration {
+        self.config.handover_time.unwrap_or_default().max(HANDOVER_TIME).max(self.tenure.lock().lease_time)
     }
 
     /// Opens a Consume call, with retries. The server then passes the leases of this worker's name to the new
@@ -173,6 +152,8 @@ struct Session {
     granted: mpsc::Sender<Result<Lease, Error>>,
     /// By epoch. No two grants in a cluster have the same one, even for different shards.
     leases: HashMap<u64, Arc<Shared>>,
+    /// The ended leases that the application still holds, or whose progress is not stored. By shard.
+    ended: HashMap<String, Arc<Shared>>,
     /// One task per lease. It ends when the lease does.
     tasks: TaskTracker,
     busy_wait_max: Duration,
@@ -197,7 +178,7 @@ pub(super) fn start(
             was_unattended,
             abandoned: watch::Sender::default(),
             tenure: Mutex::new(Tenure::new(Duration::ZERO)),
-            ranges: Mutex::default(),
+            revoked: Notify::new(),
             control: Mutex::new(client.detached()),
         });
 
@@ -206,6 +187,7 @@ pub(super) fn start(
             group,
             granted,
             leases: HashMap::new(),
+            ended: HashMap::new(),
             tasks: TaskTracker::new(),
             busy_wait_max: Duration::ZERO,
             patience: Patience::default(),
@@ -224,12 +206,6 @@ async fn is_unattended(client: &Client, config: &ConsumerConfig) -> bool {
     let listed = client.call(request, |c, request| async move { c.groups().list_consumer_groups(request).await });
     let Ok(Ok(list)) = timeout(LISTING_TIMEOUT, listed).await else { return false };
     list.groups.iter().any(|group| group.name == config.group && group.worker_count == 0)
-}
-
-impl Drop for Session {
-    fn drop(&mut self) {
-        self.group.followers.client.monitor.flush();
-    }
 }
 
 impl Session {
@@ -289,7 +265,12 @@ impl Session {
             if let Some(ended) = call.take().filter(|_| group.tenure.lock().has_lapsed()) {
                 group.followers.client.fail_over(&ended.connection);
             }
-            self.leases.drain().for_each(|(_, lease)| lease.lose());
+            let is_interrupted = error.is_retryable() || group.tenure.lock().has_lapsed();
+            for lease in std::mem::take(&mut self.leases).into_values() {
+                // Only the server can tell that another worker has the shard.
+                lease.stop(if is_interrupted { Stop::Lapsed } else { Stop::Lost });
+                self.keep_for_successor(lease);
+            }
 
             // A node of 0.2.0 ends the call instead of reporting one shard as unreadable.
             if error.is_key_unavailable() {
@@ -344,7 +325,7 @@ impl Session {
         }
         self.leases.values().for_each(|lease| lease.stop(Stop::Handover));
         for lease in self.leases.values() {
-            lease.stopped(Stop::Lost).await;
+            lease.stopped(Stop::Lapsed).await;
         }
     }
 
@@ -377,23 +358,24 @@ impl Session {
                     membership.send_replace(next);
                 }
             }
-            Event::Granted(Granted { lease: Some(id), checkpoint, .. }) => self.grant(id, checkpoint),
+            Event::Granted(granted) => self.grant(granted),
             Event::ShardEnded(id) => self.push(&id, Item::End).await,
             Event::Unreadable(Unreadable { lease: Some(id), error: Some(error) }) => match Error::from(error) {
                 error if error.kind() == ErrorKind::Corrupt => self.push(&id, Item::Corrupt(error)).await,
                 error if error.is_key_unavailable() => self.wait_for_key(&id, &error),
                 error => tracing::warn!(shard = id.shard_id, %error, "reading failed; the server retries"),
             },
-            // The server asks for the shard. It is ours until we release it, or for a lease time.
+            // The shard is ours until we release it, or for the handover time.
             Event::Revoked(id) => {
                 if let Some(lease) = self.leases.get(&id.epoch) {
-                    lease.stop(Stop::Handover);
+                    lease.revoke();
                 }
             }
             // The shard is no longer ours, whether we have released it or the server has taken it.
             Event::Released(id) => {
                 if let Some(lease) = self.leases.remove(&id.epoch) {
                     lease.lose();
+                    self.keep_for_successor(lease);
                 }
             }
             _ => {}
@@ -439,22 +421,35 @@ impl Session {
         Ok(None)
     }
 
-    fn grant(&mut self, id: proto::Lease, checkpoint: Option<proto::RecordPosition>) {
-        let epoch = id.epoch;
-        let (lease, shared, task) = Lease::new(&self.group, id, checkpoint);
-        self.leases.insert(epoch, Arc::clone(&shared));
+    fn keep_for_successor(&mut self, lease: Arc<Shared>) {
+        if lease.needs_successor() {
+            self.ended.insert(lease.id.shard_id.clone(), lease);
+        }
+    }
+
+    fn grant(&mut self, mut granted: Granted) {
+        let Some(id) = granted.lease.take() else { return };
+        let earlier = self.ended.remove(&id.shard_id);
+        let (mut lease, shared, task) = Lease::new(&self.group, id, granted);
+        self.leases.insert(shared.id.epoch, Arc::clone(&shared));
         self.tasks.spawn(task);
 
         let granted = self.granted.clone();
         // A lease that the application cannot receive is dropped, which hands it over.
-        let deliver = move || drop(granted.try_send(Ok(lease)));
-        if !self.group.tenure.lock().are_events_late() {
-            return deliver();
+        let deliver = move |lease| drop(granted.try_send(Ok(lease)));
+        let is_late = self.group.tenure.lock().are_events_late();
+        if !is_late && earlier.is_none() {
+            return deliver(lease);
         }
-        // The grant may have waited behind records for so long that the shard has moved on.
         self.tasks.spawn(async move {
-            shared.confirm().await;
-            deliver();
+            if let Some(earlier) = earlier {
+                lease.succeed(&earlier).await;
+            }
+            // The grant may have waited behind records for so long that the shard has moved on.
+            if is_late {
+                shared.confirm().await;
+            }
+            deliver(lease);
         });
     }
 
@@ -491,8 +486,28 @@ async fn renew_once(group: &Group, worker: Option<Worker>) -> Result<(), Error> 
     group.control().call(request, |c, request| async move { c.groups().renew(request).await }).await.map(drop)
 }
 
-/// Renews at once and then three times per lease time. Returns when the leases may have expired.
-async fn renew(group: &Group, mut membership: watch::Receiver<Membership>) -> Error {
+/// Keeps the leases. Returns when they may have expired.
+async fn renew(group: &Group, membership: watch::Receiver<Membership>) -> Error {
+    tokio::select! {
+        error = keep_renewing(group, membership.clone()) => error,
+        never = prolong_handovers(group, membership) => match never {},
+    }
+}
+
+/// Sends the worker's own limit for each handover. It is a call of its own, because a node of 0.7.0 may reject it.
+async fn prolong_handovers(group: &Group, membership: watch::Receiver<Membership>) -> Infallible {
+    loop {
+        group.revoked.notified().await;
+        let Some(time) = group.config.handover_time.filter(|time| *time > HANDOVER_TIME) else { continue };
+        let worker = membership.borrow().worker.as_ref().map(convert);
+        let request = latest::RenewRequest { worker, handover_time: time.try_into().ok() };
+        // The next confirmation repeats it, also for a new leader.
+        drop(group.control().call(request, |c, request| async move { c.latest_groups().renew(request).await }).await);
+    }
+}
+
+/// Renews at once and then three times per lease time.
+async fn keep_renewing(group: &Group, mut membership: watch::Receiver<Membership>) -> Error {
     while !group.tenure.lock().has_lapsed() {
         let Membership { worker, lease_time } = membership.borrow_and_update().clone();
         let sent_at = Instant::now();

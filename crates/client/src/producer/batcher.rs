@@ -1,44 +1,49 @@
 //! Decides what a producer sends, so that no record overtakes an earlier one with the same key. It does no I/O.
 //!
 //! An *entry* is what the server stores as one record: a single record, or an aggregate. The hash key space is divided
-//! into *lanes*, one per shard if records are aggregated. A lane sends its entries in *rounds*, and has at most one in
-//! flight. A *batch* is one message, with the new rounds of several lanes.
+//! into *lanes*, along the shards that the server reports. A lane sends its entries in order, in *rounds*, so a shard has
+//! the order of the puts while nothing fails. A *batch* is one message, with the new rounds of several lanes.
 //!
-//! When all outcomes of a round are known, its unacknowledged entries are sent again, before any other record of the
-//! lane. They may have been written, so they keep their records and their identity.
+//! After a failure, a lane starts no round until it has all outcomes. Its unacknowledged entries are then sent again,
+//! before any other record of the lane. They may have been written, so they keep their records and their identity.
 //!
-//! Within a round, the server orders the entries of one partition key and blocks those behind a failure. It cannot see
-//! the keys inside an aggregate, so a key that is in an aggregate is in no other entry of the round.
+//! The server orders the entries of one partition key and blocks those behind a failure. It cannot see the keys inside an
+//! aggregate. A producer that aggregates therefore has one round of a lane in flight, and a key that is in an aggregate is
+//! in no other entry of the round.
 //!
-//! An aggregate counts only if its shard covers all its keys (see `aggregation`). If that shard is unknown, the round
-//! waits for a new list of shards. The lanes follow the new list once no entry is unfinished.
+//! The server rejects an aggregate whose keys a reshard has divided. Its records are packed again in the new lanes.
 
 mod outcomes;
 
 use super::failures::Failure;
 use super::lane::{Entry, Lane, Outcome, Pending, Round};
-use super::progress::ShardProgress;
 use super::{ProducerConfig, ProducerMetrics, Retry, Stored, UserRecord, Writer};
 use crate::aggregation::{self, ENVELOPE_BYTES, part_bytes};
-use crate::proto::{self, ProduceBatch, ProduceRecord, ProduceWriter, PutEntry};
-use crate::streams::hash_key_range;
+use crate::proto::{ProduceBatch, ProduceRecord, ProduceWriter, PutEntry};
 use crate::{Error, ErrorKind};
+use anabranch_proto::latest::{self, ProduceSpan};
 use anabranch_types::limits::RECORD_BYTES_DEFAULT;
 use anabranch_types::{HashKey, HashKeyRange, Monotonic, WriterId};
-use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::Duration;
 
 /// The server's limit for one batch.
 const BATCH_ENTRIES_MAX: usize = 5_000;
-/// The lanes without aggregation. Several lanes keep a slow shard from delaying all keys.
-const PLAIN_LANES: u128 = 16;
+/// The most lanes without aggregation. Several lanes keep a slow shard from delaying all keys. Fewer lanes share as many
+/// rounds in flight, which keeps a distant link busy.
+const PLAIN_LANES: usize = 16;
 
 /// The keys that a round has so far, and whether each is in an aggregate.
 type RoundKeys = HashMap<HashKey, bool>;
 
-/// The first hash key of each lane without aggregation.
-pub(super) fn plain_lanes() -> impl Iterator<Item = HashKey> {
-    (0..PLAIN_LANES).map(|at| HashKey(u128::MAX / PLAIN_LANES * at))
+/// The first hash key of each lane without aggregation: that of the shards at evenly spaced hash keys. A reshard then
+/// changes only the lanes near it.
+fn plain_lanes(shards: &[HashKey]) -> Vec<HashKey> {
+    let step = u128::MAX / PLAIN_LANES as u128 + 1;
+    let shard_at = |at: u128| shards[shards.partition_point(|start| start.0 <= at * step) - 1];
+    let mut starts: Vec<_> = (0..PLAIN_LANES as u128).map(shard_at).collect();
+    starts.dedup();
+    starts
 }
 
 /// The writer and number by which the server recognises a resent entry.
@@ -101,12 +106,14 @@ pub(super) struct Batcher<T> {
     config: ProducerConfig,
     /// Ordered by their first hash key.
     lanes: Vec<Lane<T>>,
-    /// The first hash keys of the next lanes. Only resends start while this is set.
-    next_lanes: Option<BTreeSet<HashKey>>,
-    /// The range of each listed shard.
-    shards: HashMap<String, HashKeyRange>,
-    /// The lane of each round in flight, by the round's first number.
-    rounds: BTreeMap<u64, usize>,
+    /// The first hash keys of the lanes that replace the retiring ones, and of those that stay.
+    next_lanes: Option<Vec<HashKey>>,
+    /// Whether this call has reported the shards. A node of 0.7.0 does not, and would store a misrouted aggregate.
+    knows_shards: bool,
+    /// The first hash key of the lane of each round in flight, by the round's first number.
+    rounds: BTreeMap<u64, HashKey>,
+    /// The number of the first entry on the current call.
+    call_from: u64,
     credits: Credits,
     /// The lane that gets credits first.
     cursor: usize,
@@ -120,9 +127,10 @@ pub(super) struct Batcher<T> {
     flush_before: u64,
     /// When any lane last stored a record.
     stored_at: Monotonic,
-    progress: ShardProgress,
+    /// Those of the aggregates in the last batch.
+    pub spans: Vec<ProduceSpan>,
     pub results: Vec<(T, Result<Stored, Error>)>,
-    /// The errors among `results`.
+    /// The errors among `results`, in the same order.
     pub failures: Vec<Failure>,
     pub metrics: ProducerMetrics,
 }
@@ -130,13 +138,13 @@ pub(super) struct Batcher<T> {
 impl<T> Batcher<T> {
     pub fn new(mut config: ProducerConfig) -> Self {
         config.max_aggregate_bytes = config.max_aggregate_bytes.min(RECORD_BYTES_DEFAULT as usize);
-        let lanes = if config.aggregate { 1 } else { usize::MAX };
         Batcher {
             config,
-            lanes: plain_lanes().take(lanes).map(Lane::new).collect(),
+            lanes: vec![Lane::new(HashKey::MIN)],
             next_lanes: None,
-            shards: HashMap::new(),
+            knows_shards: false,
             rounds: BTreeMap::new(),
+            call_from: 0,
             credits: Credits::default(),
             cursor: 0,
             is_starved: false,
@@ -144,7 +152,7 @@ impl<T> Batcher<T> {
             next_number: 1,
             flush_before: 0,
             stored_at: Monotonic::ZERO,
-            progress: ShardProgress::default(),
+            spans: Vec::new(),
             results: Vec::new(),
             failures: Vec::new(),
             metrics: ProducerMetrics::default(),
@@ -172,8 +180,12 @@ impl<T> Batcher<T> {
         self.metrics.records_pending += 1;
     }
 
+    fn lane_of(&self, hash: HashKey) -> usize {
+        self.lanes.partition_point(|lane| lane.start <= hash) - 1
+    }
+
     fn enqueue(&mut self, pending: Pending<T>) {
-        let index = self.lanes.partition_point(|lane| lane.start <= pending.hash) - 1;
+        let index = self.lane_of(pending.hash);
         self.lanes[index].waiting_bytes += part_bytes(&pending.record);
         self.lanes[index].waiting.push_back(pending);
     }
@@ -186,36 +198,26 @@ impl<T> Batcher<T> {
 
     pub fn is_flushed(&self, mark: u64) -> bool {
         self.lanes.iter().all(|lane| {
-            let in_flight = lane.round.as_ref().and_then(|round| round.records.first());
+            let in_flight = lane.rounds.front().and_then(|round| round.records.first());
             [in_flight, lane.first(), lane.waiting.front()].into_iter().flatten().all(|pending| pending.id >= mark)
         })
     }
 
-    /// Whether nothing can be aggregated yet, or a round waits for the range of an unknown shard.
-    pub fn needs_shards(&self) -> bool {
-        let is_unresolved =
-            |lane: &usize| self.lanes[*lane].round.as_ref().is_some_and(|round| round.completed_at.is_some());
-        self.config.aggregate && (self.shards.is_empty() || self.rounds.values().any(is_unresolved))
-    }
-
-    /// Another stream of the same name has other ranges under the same shard IDs.
-    pub fn forget_shards(&mut self, now: Monotonic) {
-        self.advance(now);
-        self.shards.clear();
-    }
-
-    pub fn set_shards(&mut self, shards: Vec<proto::Shard>) {
-        self.shards.clear();
-        let mut starts = BTreeSet::from([HashKey::MIN]);
-        for shard in shards {
-            let range = hash_key_range(shard.hash_key_range.as_ref());
-            if shard.ending_sequence_number.is_none() {
-                starts.insert(range.start());
-                starts.extend(range.end().0.checked_add(1).map(HashKey));
-            }
-            self.shards.insert(shard.shard_id, range);
+    /// Retires the lanes whose boundaries differ from those of the shards. `shard_starts` is as the server sends it.
+    fn follow_shards(&mut self, shard_starts: &[u8]) {
+        let shards: Vec<_> = shard_starts.as_chunks().0.iter().map(|key| HashKey(u128::from_be_bytes(*key))).collect();
+        if shards.first() != Some(&HashKey::MIN) || !shards.is_sorted_by(|one, next| one < next) {
+            return;
         }
-        self.next_lanes = (!starts.iter().eq(self.lanes.iter().map(|lane| &lane.start))).then_some(starts);
+        self.knows_shards = true;
+
+        let starts = if self.config.aggregate { shards } else { plain_lanes(&shards) };
+        for index in 0..self.lanes.len() {
+            let end = self.lanes.get(index + 1).map(|next| next.start);
+            let lane = &mut self.lanes[index];
+            lane.is_retiring = !starts.binary_search(&lane.start).is_ok_and(|at| starts.get(at + 1).copied() == end);
+        }
+        self.next_lanes = self.lanes.iter().any(|lane| lane.is_retiring).then_some(starts);
     }
 
     /// The bytes in flight, or `None` if the call owes no response. A new call owes its first credits, which gives 0.
@@ -227,32 +229,35 @@ impl<T> Batcher<T> {
     /// Later rounds go to a new call, which grants its own credits. Returns the mark for [`Self::awaits_before`].
     pub fn switch_call(&mut self) -> u64 {
         self.credits = Credits::default();
+        self.knows_shards = false;
+        self.call_from = self.next_number;
         self.next_number
     }
 
     /// Whether an entry that was sent before `mark` has no outcome.
     pub fn awaits_before(&self, mark: u64) -> bool {
-        let mut rounds = self.lanes.iter().filter_map(|lane| lane.round.as_ref());
+        let mut rounds = self.lanes.iter().flat_map(|lane| &lane.rounds);
         rounds.any(|round| round.first_number < mark && round.outcomes_missing > 0)
     }
 
     /// The Produce call has ended or could not start. Entries without an outcome may have been written.
     pub fn disconnect(&mut self, error: &Error) {
-        self.credits = Credits::default();
-        for round in self.lanes.iter_mut().filter_map(|lane| lane.round.as_mut()) {
-            for entry in &mut round.entries {
-                entry.outcome.get_or_insert_with(|| Outcome::Unknown(error.clone()));
+        self.switch_call();
+        for lane in &mut self.lanes {
+            for round in lane.rounds.iter_mut().filter(|round| round.outcomes_missing > 0) {
+                for entry in &mut round.entries {
+                    entry.outcome.get_or_insert_with(|| Outcome::Unknown(error.clone()));
+                }
+                round.outcomes_missing = 0;
+                lane.has_failure = true;
             }
-            round.outcomes_missing = 0;
         }
     }
 
-    /// Fails the records that are not in flight, and the aggregates whose shard is unknown.
-    pub fn fail_waiting(&mut self, error: &Error, now: Monotonic) {
+    /// Fails the records that have no result. Call it after [`Self::disconnect`].
+    pub fn fail_all(&mut self, error: &Error, now: Monotonic) {
         for index in 0..self.lanes.len() {
-            if self.lanes[index].round.as_ref().is_some_and(|round| round.completed_at.is_some()) {
-                self.settle(index, error, now);
-            }
+            self.settle(index, now);
             while let Some(records) = self.lanes[index].pop_first() {
                 records.into_iter().for_each(|pending| self.finish(pending, Err(error.clone())));
             }
@@ -261,29 +266,36 @@ impl<T> Batcher<T> {
 
     /// Settles complete rounds, expires records and changes the lanes. Call it after every event.
     pub fn advance(&mut self, now: Monotonic) {
-        self.progress.advance(now);
+        let takes_no_aggregates = self.config.aggregate && !self.knows_shards && self.credits.bytes_max > 0;
         for index in 0..self.lanes.len() {
-            self.settle_if_complete(index, now);
+            self.settle(index, now);
             self.fail_expired(index, now);
+            if takes_no_aggregates {
+                self.lanes[index].unpack_resends();
+            }
         }
         self.switch_lanes();
     }
 
     fn fail_expired(&mut self, index: usize, now: Monotonic) {
-        while self.lanes[index].round.is_none() && self.has_expired(index, now) {
+        while self.expires_at(&self.lanes[index]).is_some_and(|at| at <= now) {
             let Some(records) = self.lanes[index].pop_first() else { break };
             records.into_iter().for_each(|pending| self.finish(pending, Err(self.timed_out())));
         }
     }
 
-    /// Moves the waiting records to the next lanes. It waits until no entry is unfinished, because a record in a new
-    /// lane could overtake one that an old lane sends again.
+    /// Moves the waiting records of the retiring lanes to the next ones. It waits until those lanes have no unfinished
+    /// entry, because a record in a new lane could overtake one that an old lane sends again.
     fn switch_lanes(&mut self) {
-        let Some(starts) = self.next_lanes.take_if(|_| !self.lanes.iter().any(Lane::has_entries)) else { return };
-        let old = std::mem::replace(&mut self.lanes, starts.into_iter().map(Lane::new).collect());
+        let is_busy = |lane: &Lane<T>| lane.is_retiring && lane.has_entries();
+        let Some(starts) = self.next_lanes.take_if(|_| !self.lanes.iter().any(is_busy)) else { return };
+        let mut waiting: Vec<_> =
+            self.lanes.extract_if(.., |lane| lane.is_retiring).flat_map(|lane| lane.waiting).collect();
+        let mut kept = std::mem::take(&mut self.lanes).into_iter().peekable();
+        let lane_at = |start| kept.next_if(|lane| lane.start == start).unwrap_or_else(|| Lane::new(start));
+        self.lanes = starts.into_iter().map(lane_at).collect();
         self.cursor = 0;
 
-        let mut waiting: Vec<_> = old.into_iter().flat_map(|lane| lane.waiting).collect();
         waiting.sort_by_key(|pending| pending.id);
         waiting.into_iter().for_each(|pending| self.enqueue(pending));
     }
@@ -305,23 +317,12 @@ impl<T> Batcher<T> {
         Error::new(ErrorKind::TimedOut, format!("the record's retries timed out: {cause}"))
     }
 
-    fn has_expired(&self, index: usize, now: Monotonic) -> bool {
-        self.expires_at(&self.lanes[index]).is_some_and(|at| at <= now)
-    }
-
     /// When the lane's oldest record times out. It never does while the server owes its outcome.
     fn expires_at(&self, lane: &Lane<T>) -> Option<Monotonic> {
         let Retry::For(limit) = self.config.retry else { return None };
-        if let Some(round) = &lane.round {
-            return Some(round.completed_at?.plus(limit));
-        }
-
-        let first = lane.first()?;
+        let first = lane.first().filter(|_| lane.rounds.is_empty())?;
         let since = match first.failing_since {
-            Some(since) => {
-                let shard_stored_at = lane.throttled_by.as_ref().and_then(|shard| self.progress.stored_at(shard));
-                since.max(lane.stored_at).max(shard_stored_at.unwrap_or(since))
-            }
+            Some(since) => since.max(lane.stored_at),
             // A record that has not failed may be waiting for the credits of a slow round.
             None if !self.rounds.is_empty() => return None,
             None => first.put_at.plus(self.config.max_buffer_time).max(self.stored_at),
@@ -331,16 +332,23 @@ impl<T> Batcher<T> {
 
     /// When the lane may start its next round, if its records wait for `buffer_time`.
     fn due_at(&self, lane: &Lane<T>, buffer_time: Duration) -> Option<Monotonic> {
-        let first = lane.first().filter(|_| lane.round.is_none())?;
+        let first = lane.first()?;
         if !lane.resends.is_empty() {
-            return Some(lane.paused_until);
+            return lane.rounds.is_empty().then_some(lane.paused_until);
         }
-        if self.next_lanes.is_some() {
+        if lane.is_retiring || !self.has_space_for_round(lane) {
             return None;
         }
         let is_urgent = first.id < self.flush_before || lane.waiting_bytes >= self.config.max_aggregate_bytes;
         let filled_at = if is_urgent { Monotonic::ZERO } else { first.put_at.plus(buffer_time) };
         Some(filled_at.max(lane.paused_until))
+    }
+
+    /// Whether new records may follow the lane's rounds in flight. Only one call keeps them behind those.
+    fn has_space_for_round(&self, lane: &Lane<T>) -> bool {
+        let Some(oldest) = lane.rounds.front() else { return true };
+        let is_pipelined = !self.config.aggregate && !lane.has_failure && oldest.first_number >= self.call_from;
+        is_pipelined && lane.rounds.len() * self.lanes.len() < PLAIN_LANES
     }
 
     /// Whether the lane is due because its buffer time is over, and not because it is full, flushed or resending.
@@ -350,7 +358,7 @@ impl<T> Batcher<T> {
     }
 
     fn may_send(&self) -> bool {
-        self.credits.entries > 0 && !(self.config.aggregate && self.shards.is_empty())
+        self.credits.entries > 0
     }
 
     /// The next time at which [`Self::advance`] or [`Self::take`] has work without another event.
@@ -365,6 +373,7 @@ impl<T> Batcher<T> {
         let batch = ProduceBatch { batch: self.next_number, ..ProduceBatch::default() };
         let mut outgoing = Outgoing { batch, writers: HashMap::new() };
         self.is_starved = false;
+        self.spans.clear();
 
         // With a timer for each lane, a steady trickle would leave in many small batches, and each costs a log entry.
         let leave_together = self.lanes.iter().any(|lane| self.has_waited_out(lane, now));
@@ -393,7 +402,7 @@ impl<T> Batcher<T> {
     fn start_round(&mut self, index: usize, outgoing: &mut Outgoing, now: Monotonic) -> bool {
         let first_number = self.next_number;
         let is_resend = !self.lanes[index].resends.is_empty();
-        if !is_resend {
+        if !self.lanes[index].has_entries() {
             self.lanes[index].numbered_from = first_number;
         }
 
@@ -421,9 +430,9 @@ impl<T> Batcher<T> {
         }
 
         let outcomes_missing = entries.len();
-        let round = Round { first_number, records, entries, outcomes_missing, sent_at: now, completed_at: None };
-        self.lanes[index].round = Some(round);
-        self.rounds.insert(first_number, index);
+        let round = Round { first_number, records, entries, outcomes_missing, sent_at: now };
+        self.lanes[index].rounds.push_back(round);
+        self.rounds.insert(first_number, self.lanes[index].start);
         true
     }
 
@@ -451,6 +460,9 @@ impl<T> Batcher<T> {
         let UserRecord { partition_key, explicit_hash_key, mut data } = records[0].record.clone();
         if records.len() > 1 {
             data = aggregation::encode(records.iter().map(|pending| &pending.record));
+            let hash_keys = HashKeyRange::spanning(records.iter().map(|pending| pending.hash))
+                .map(|span| latest::HashKeyRange { start: span.start().to_string(), end: span.end().to_string() });
+            self.spans.push(ProduceSpan { number: self.next_number, hash_keys });
         }
         self.credits.entries -= 1;
         self.credits.bytes -= (partition_key.len() + data.len()) as i64;
@@ -464,7 +476,7 @@ impl<T> Batcher<T> {
     /// How many of the waiting records form the next entry. 0 ends the round.
     fn entry_length(&self, waiting: &VecDeque<Pending<T>>, keys: &RoundKeys) -> usize {
         let Some(first) = waiting.front() else { return 0 };
-        if self.config.aggregate {
+        if self.config.aggregate && self.knows_shards {
             let count = self.aggregate_length(waiting, keys);
             if count > 1 {
                 return count;

@@ -1,18 +1,18 @@
 //! The producer's task. It connects the batcher to a Produce call, and reopens the call after a failure.
 //!
-//! After a renewal of the connection, a new call takes over while the old one returns its last results. A lane has only
-//! one round in flight, so no record can overtake another, and none is sent again.
+//! After a renewal of the connection, a new call takes over while the old one returns its last results. A lane has
+//! rounds on only one of them, so no record can overtake another, and none is sent again.
 
 use super::batcher::{Batcher, Identity};
-use super::failures::{FailureLog, Flush, Flushes};
+use super::failures::{FailureLog, Flush, Flushes, Task};
 use super::{ProducerConfig, ProducerMetrics, QUEUE_LENGTH, Retry, Stored, UserRecord};
 use crate::client::Pauses;
 use crate::connection::MESSAGE_BYTES_MAX;
 use crate::patience::Patience;
-use crate::{Client, Connection, Error, ErrorKind, latest, proto, stream_ref};
+use crate::{Client, Connection, Error, ErrorKind, latest, stream_ref};
 use anabranch_proto::latest::produce_request::Step;
 use anabranch_proto::latest::records_client::RecordsClient;
-use anabranch_proto::latest::{AcknowledgeFailure, ProduceOpen, ProduceRequest, ProduceResponse};
+use anabranch_proto::latest::{AcknowledgeFailure, ProduceBatch, ProduceOpen, ProduceRequest, ProduceResponse};
 use anabranch_proto::packed_batch;
 use anabranch_runtime::{OsRandom, Random, transfer_time};
 use anabranch_types::Monotonic;
@@ -42,11 +42,12 @@ const MOVE_PAUSE: Duration = Duration::from_secs(10);
 
 pub(super) enum Command {
     Put(UserRecord, Option<Identity>, Waiter),
-    Flush(Flush),
+    Flush(Flush, Task),
 }
 
 pub(super) struct Waiter {
     pub result: oneshot::Sender<Result<Stored, Error>>,
+    pub task: Task,
     /// The record's share of the buffer, which is freed with its result.
     pub _memory: OwnedSemaphorePermit,
 }
@@ -93,10 +94,8 @@ struct Driver {
     silent_since: Option<Instant>,
     patience: Patience,
     moving: Option<Move>,
-    listing: Option<BoxFuture<'static, Result<Vec<proto::Shard>, Error>>>,
-    /// The pauses before the next call and the next listing. `None` before a first attempt.
+    /// The pauses before the next call. `None` before a first attempt.
     call_pauses: Option<Pauses>,
-    listing_pauses: Option<Pauses>,
     flushes: Flushes,
     log: FailureLog,
 }
@@ -121,9 +120,7 @@ pub(super) fn run(
         silent_since: None,
         patience: Patience::default(),
         moving: None,
-        listing: None,
         call_pauses: None,
-        listing_pauses: None,
         flushes: Flushes::default(),
         log: FailureLog::default(),
     };
@@ -136,7 +133,7 @@ async fn drive(mut driver: Driver, metrics: watch::Sender<ProducerMetrics>) {
     let mut is_open = true;
     while is_open || driver.batcher.metrics.records_pending > 0 {
         let wait = driver.time_until_due();
-        // The driver owns the calls and the listing, so a branch that loses is only paused.
+        // The driver owns the calls, so a branch that loses is only paused.
         tokio::select! {
             count = driver.inbox.recv_many(&mut commands, QUEUE_LENGTH), if is_open => {
                 is_open = count > 0;
@@ -147,7 +144,6 @@ async fn drive(mut driver: Driver, metrics: watch::Sender<ProducerMetrics>) {
             }
             Some(response) = async { driver.call.as_mut()?.responses.next().await } => driver.receive(response),
             Some(response) = async { driver.moving.as_mut()?.responses().next().await } => driver.move_on(response),
-            Some(shards) = async { Some(driver.listing.as_mut()?.await) } => driver.receive_shards(shards),
             () = sleep(wait.unwrap_or_default()), if wait.is_some() => {}
         }
 
@@ -185,7 +181,7 @@ impl Driver {
         for command in commands {
             match command {
                 Command::Put(record, identity, waiter) => self.batcher.push(record, identity, waiter, now),
-                Command::Flush(flush) => self.flushes.begin(flush, self.batcher.flush()),
+                Command::Flush(flush, task) => self.flushes.begin(flush, task, self.batcher.flush()),
             }
         }
     }
@@ -266,11 +262,15 @@ impl Driver {
         self.batcher.disconnect(&error);
 
         // Without the uid, the next call opens whichever stream has the name by then.
-        if error.kind() == ErrorKind::NotFound && self.may_change_stream() && self.stream_uid.take().is_some() {
-            self.listing = None;
-            self.batcher.forget_shards(self.now());
+        if error.kind() == ErrorKind::NotFound && self.may_change_stream() {
+            self.stream_uid = None;
         }
-        self.fail_or_retry(error);
+        if !self.config.retry.applies_to(&error) {
+            self.batcher.fail_all(&error, self.now());
+        } else if self.batcher.metrics.records_pending > 0 {
+            tracing::warn!(stream = self.config.stream, %error, "writing failed; retrying");
+            self.batcher.metrics.last_error = Some(error);
+        }
     }
 
     /// Prepares the call that takes over when the current connection is renewed.
@@ -298,7 +298,7 @@ impl Driver {
                 self.end_silence();
                 self.has_stored |= stores_records(&response);
                 // No more entries go to the old call, so its credits are void and its failures need no acknowledgement.
-                self.batcher.receive(ProduceResponse { credits: None, ..response });
+                self.batcher.receive(ProduceResponse { credits: None, shard_starts: Bytes::new(), ..response });
                 self.moving = Some(previous);
             }
             (Move::Previous { mark, .. }, Err(error)) if self.batcher.awaits_before(mark) => self.receive(Err(error)),
@@ -312,24 +312,6 @@ impl Driver {
         self.config.reopen_by_name || self.config.retry == Retry::Forever || !self.has_stored
     }
 
-    fn receive_shards(&mut self, shards: Result<Vec<proto::Shard>, Error>) {
-        self.listing = None;
-        self.listing_pauses.get_or_insert_default();
-        match shards {
-            Ok(shards) => self.batcher.set_shards(shards),
-            Err(error) => self.fail_or_retry(error),
-        }
-    }
-
-    fn fail_or_retry(&mut self, error: Error) {
-        if !self.config.retry.applies_to(&error) {
-            self.batcher.fail_waiting(&error, self.now());
-        } else if self.batcher.metrics.records_pending > 0 {
-            tracing::warn!(stream = self.config.stream, %error, "writing failed; retrying");
-            self.batcher.metrics.last_error = Some(error);
-        }
-    }
-
     fn request(&self, step: Step) {
         // This fails only after the call has ended, which its responses report.
         if let Some(call) = &self.call {
@@ -337,7 +319,7 @@ impl Driver {
         }
     }
 
-    /// Sends the batches that are due, and starts the call and the listing that the other records need.
+    /// Sends the batches that are due, and starts the call that the other records need.
     fn send(&mut self) {
         let now = self.now();
         self.batcher.advance(now);
@@ -345,24 +327,13 @@ impl Driver {
             if self.call.as_ref().is_some_and(|call| call.is_packed) {
                 packed_batch::pack(&mut batch);
             }
-            self.request(Step::Batch(latest::batch(batch)));
+            let spans = std::mem::take(&mut self.batcher.spans);
+            self.request(Step::Batch(ProduceBatch { spans, ..latest::batch(batch) }));
         }
 
-        if self.batcher.metrics.records_pending == 0 {
-            return;
-        }
-        if self.call.is_none() {
+        if self.call.is_none() && self.batcher.metrics.records_pending > 0 {
             let pause = self.call_pauses.as_mut().map(Pauses::next).unwrap_or_default();
             self.call = Some(self.open(sleep(pause).boxed()));
-        }
-
-        if !self.batcher.needs_shards() {
-            self.listing_pauses = None;
-        } else if self.listing.is_none() {
-            let client = self.client.clone();
-            let stream = self.config.stream.clone();
-            let pause = self.listing_pauses.as_mut().map(Pauses::next).unwrap_or_default();
-            self.listing = Some(sleep(pause).then(|()| async move { client.list_shards(&stream).await }).boxed());
         }
     }
 
@@ -403,6 +374,7 @@ impl Driver {
             writer_id: self.writer_id.clone(),
             packed: true,
             unique_numbers: true,
+            report_shards: true,
         }
     }
 
@@ -410,6 +382,8 @@ impl Driver {
     fn deliver(&mut self) {
         let failures = std::mem::take(&mut self.batcher.failures);
         self.flushes.record(&failures);
+        let failed = self.batcher.results.iter().filter(|(_, result)| result.is_err());
+        failures.iter().zip(failed).for_each(|(failure, (waiter, _))| self.flushes.record_own(waiter.task, failure));
         self.log.record(&failures);
         self.log.write_if_due(&self.config.stream, self.now());
 

@@ -3,7 +3,7 @@
 use super::batcher::Identity;
 use super::{Retry, UserRecord};
 use crate::Error;
-use crate::aggregation::{hash_key, part_bytes};
+use crate::aggregation::{has_magic, hash_key, part_bytes};
 use anabranch_types::{HashKey, Monotonic};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -32,9 +32,9 @@ pub(super) struct Pending<T> {
 
 impl<T> Pending<T> {
     /// Records with a caller's identity stay single, because an aggregate has only one. So do records without a key,
-    /// because consumers need the key of each part.
+    /// because consumers need the key of each part, and aggregates, because consumers unpack only once.
     pub fn can_aggregate(&self) -> bool {
-        self.identity.is_none() && !self.record.partition_key.is_empty()
+        self.identity.is_none() && !self.record.partition_key.is_empty() && !has_magic(&self.record.data)
     }
 
     /// The keys by which it is ordered: its hash key and, if that is explicit, also the hash of its partition key.
@@ -71,7 +71,7 @@ pub(super) struct Entry {
     pub outcome: Option<Outcome>,
 }
 
-/// The entries that a lane has in flight.
+/// Entries that a lane has sent together.
 pub(super) struct Round<T> {
     /// The number of the first entry. The others follow without gaps.
     pub first_number: u64,
@@ -80,41 +80,43 @@ pub(super) struct Round<T> {
     pub entries: Vec<Entry>,
     pub outcomes_missing: usize,
     pub sent_at: Monotonic,
-    /// When its last outcome arrived.
-    pub completed_at: Option<Monotonic>,
 }
 
 pub(super) struct Lane<T> {
     /// Its first hash key.
     pub start: HashKey,
+    /// Whether a reshard has moved its boundaries. It then starts only resends.
+    pub is_retiring: bool,
     pub waiting: VecDeque<Pending<T>>,
     pub waiting_bytes: usize,
-    pub round: Option<Round<T>>,
+    /// The rounds in flight, oldest first.
+    pub rounds: VecDeque<Round<T>>,
+    /// Whether an entry of those rounds was not stored.
+    pub has_failure: bool,
     /// The records of each entry that must be sent again.
     pub resends: VecDeque<Vec<Pending<T>>>,
-    /// A lower bound of the numbers that the producer's own writer has given to `round` and `resends`.
+    /// A lower bound of the numbers that the producer's own writer has given to `rounds` and `resends`.
     pub numbered_from: u64,
     pub failed_rounds: u32,
     pub paused_until: Monotonic,
     /// When a round last stored a record.
     pub stored_at: Monotonic,
-    /// The shard that last throttled it, until it has nothing to resend.
-    pub throttled_by: Option<String>,
 }
 
 impl<T> Lane<T> {
     pub fn new(start: HashKey) -> Self {
         Lane {
             start,
+            is_retiring: false,
             waiting: VecDeque::new(),
             waiting_bytes: 0,
-            round: None,
+            rounds: VecDeque::new(),
+            has_failure: false,
             resends: VecDeque::new(),
             numbered_from: 0,
             failed_rounds: 0,
             paused_until: Monotonic::ZERO,
             stored_at: Monotonic::ZERO,
-            throttled_by: None,
         }
     }
 
@@ -134,7 +136,7 @@ impl<T> Lane<T> {
 
     /// Whether an entry was sent and has no final result.
     pub fn has_entries(&self) -> bool {
-        self.round.is_some() || !self.resends.is_empty()
+        !self.rounds.is_empty() || !self.resends.is_empty()
     }
 
     /// Sets when the next round may start.
@@ -146,6 +148,12 @@ impl<T> Lane<T> {
             self.paused_until = now;
             self.failed_rounds = 0;
         }
+    }
+
+    /// Lets the records of the aggregates among the resends wait as new ones. Those that were written will repeat.
+    pub fn unpack_resends(&mut self) {
+        let (aggregates, single): (Vec<_>, _) = self.resends.drain(..).partition(|entry| entry.len() > 1);
+        self.requeue(single, aggregates.into_iter().flatten().collect());
     }
 
     /// Takes back the unwritten part of a round. Resends keep their entries and identities. Misrouted records wait

@@ -2,16 +2,16 @@
 
 use super::batcher::{Batcher, Identity};
 use super::*;
-use crate::proto::{self, ProduceBatch, PutEntry};
+use crate::proto::{ProduceBatch, PutEntry};
 use crate::{Record, aggregation, record};
-use anabranch_proto::latest::{self, ProduceCredits, ProduceFailed, ProduceResponse, ProduceStored};
+use anabranch_proto::latest::{self, ProduceCredits, ProduceFailed, ProduceResponse, ProduceSpan, ProduceStored};
 use anabranch_runtime::{Random, SeededRandom};
 use anabranch_types::{HashKey, HashKeyRange, Monotonic};
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 
 const CREDITS: ProduceCredits = ProduceCredits { records: 40, bytes: 6_000 };
 
-/// Keeps only the promises of the Produce call: order per outer partition key, blocking, credits and deduplication.
+/// Keeps only the promises of the Produce call: order per outer partition key, blocking, credits, spans and deduplication.
 #[derive(Default)]
 struct Server {
     /// Each shard's range, and whether it is open.
@@ -24,6 +24,7 @@ struct Server {
     settled_below: HashMap<Bytes, u64>,
     /// The writer and number of each entry of this call.
     identities: HashMap<u64, (Bytes, u64)>,
+    spans: HashMap<u64, HashKeyRange>,
     waiting: BTreeMap<String, VecDeque<(u64, PutEntry)>>,
     blocked: HashMap<String, u64>,
     outstanding: (u64, u64),
@@ -51,17 +52,27 @@ impl Server {
         }
     }
 
-    fn listing(&self) -> Vec<proto::Shard> {
-        let shard = |(id, (range, is_open)): (usize, &(HashKeyRange, bool))| proto::Shard {
-            shard_id: id.to_string(),
-            hash_key_range: Some(proto::HashKeyRange {
-                start: range.start().to_string(),
-                end: range.end().to_string(),
-            }),
-            ending_sequence_number: (!is_open).then(String::new),
-            ..Default::default()
+    fn shard_starts(&self) -> Bytes {
+        let open = self.shards.iter().filter(|(_, is_open)| *is_open);
+        open.flat_map(|(range, _)| range.start().0.to_be_bytes()).collect()
+    }
+
+    /// The first response of a call.
+    fn open(&self) -> ProduceResponse {
+        ProduceResponse { shard_starts: self.shard_starts(), ..grant() }
+    }
+
+    fn note_spans(&mut self, spans: &[ProduceSpan]) {
+        let range = |span: &ProduceSpan| {
+            crate::streams::hash_key_range(span.hash_keys.as_ref().map(crate::latest::convert).as_ref())
         };
-        self.shards.iter().enumerate().map(shard).collect()
+        self.spans.extend(spans.iter().map(|span| (span.number, range(span))));
+    }
+
+    /// Whether the entry is new, and no open shard has all its keys.
+    fn is_outside(&self, number: u64) -> bool {
+        let fits = |span: &HashKeyRange| self.shards.iter().any(|(range, is_open)| *is_open && range.covers(*span));
+        !self.written.contains_key(&self.identities[&number]) && !self.spans.get(&number).is_none_or(fits)
     }
 
     fn accept(&mut self, batch: ProduceBatch) {
@@ -89,7 +100,7 @@ impl Server {
             refund = ProduceCredits { records: refund.records + 1, bytes: refund.bytes + cost(&entry) };
             if let Some(by) = self.blocked.get(&key) {
                 response.failed.push(ProduceFailed { number, error: None, blocked_by: Some(*by) });
-            } else if let Some(code) = fault {
+            } else if let Some(code) = self.is_outside(number).then_some("OutsideShardException").or(fault) {
                 if code == "InternalFailure" && draw.is_multiple_of(2) {
                     self.write(number, entry);
                 }
@@ -102,7 +113,7 @@ impl Server {
         }
         self.waiting.extend((!queue.is_empty()).then_some((key, queue)));
         self.outstanding = (self.outstanding.0 - refund.records, self.outstanding.1 - refund.bytes);
-        Some(ProduceResponse { credits: Some(refund), ..response })
+        Some(ProduceResponse { credits: Some(refund), shard_starts: self.shard_starts(), ..response })
     }
 
     fn write(&mut self, number: u64, entry: PutEntry) -> ProduceStored {
@@ -126,7 +137,12 @@ impl Server {
     fn read(&self) -> Vec<(Arc<str>, u32, Stored)> {
         let unpack = |(shard, stored): &(usize, Record)| {
             let shard_id: Arc<str> = shard.to_string().into();
-            record::unpack(vec![stored.clone()], self.shards[*shard].0).0.into_iter().map(move |record| {
+            let range = self.shards[*shard].0;
+            record::unpack(vec![stored.clone()]).into_iter().map(move |record| {
+                let key = record.partition_key.strip_prefix("key-").and_then(|key| key.parse().ok()).expect("a key");
+                let explicit = user_record(0, key, 0).explicit_hash_key.map(HashKey);
+                let hash = explicit.unwrap_or_else(|| aggregation::hash_key(&record.partition_key));
+                assert!(range.contains(hash), "KCL would drop a part");
                 let number = u32::from_be_bytes(*record.data.first_chunk().expect("a number"));
                 let (sequence_number, sub_sequence_number) = (record.sequence_number, record.sub_sequence_number);
                 (
@@ -153,13 +169,13 @@ fn numbered(writer: u128, number: u64) -> Identity {
 fn run(seed: u64, count: u32, is_lossy: bool) -> (Server, Batcher<u32>) {
     let random = SeededRandom::new(seed);
     let below = |end: u64| random.u64() % end;
-    let (aggregate, keys) = (!seed.is_multiple_of(4), 1 + below(60));
+    let (aggregate, keys) = (!seed.is_multiple_of(2), 1 + below(60));
     let config =
         ProducerConfig { aggregate, max_aggregate_bytes: 2_500, retry: Retry::Forever, ..ProducerConfig::new("s") };
     let (mut batcher, mut server) = (Batcher::new(config), Server::default());
     server.reshard(2);
-    batcher.receive(grant());
-    let (mut put, mut now, mut listing) = (0, Monotonic::ZERO, None);
+    batcher.receive(server.open());
+    let (mut put, mut now) = (0, Monotonic::ZERO);
     while put < count || batcher.metrics.records_pending > 0 {
         assert!(now < Monotonic::from_secs(3_000), "seed {seed} makes no progress");
         now += Duration::from_millis(below(20));
@@ -173,17 +189,12 @@ fn run(seed: u64, count: u32, is_lossy: bool) -> (Server, Batcher<u32>) {
                 put += 1;
             }),
             10..13 => server.reshard(1 + u128::from(below(5))),
-            // A listing can be outdated when it arrives.
-            13..40 if batcher.needs_shards() => match listing.take() {
-                Some(shards) => batcher.set_shards(shards),
-                None => listing = Some(server.listing()),
-            },
             40 if is_lossy => {
                 (0..below(4)).for_each(|_| drop(server.step(random.u64(), None)));
                 server =
                     Server { shards: server.shards, log: server.log, written: server.written, ..Server::default() };
                 batcher.disconnect(&crate::latest::error(&error("ServiceUnavailable")));
-                batcher.receive(grant());
+                batcher.receive(server.open());
             }
             draw => {
                 let code = if is_lossy { "InternalFailure" } else { "ProvisionedThroughputExceededException" };
@@ -195,6 +206,7 @@ fn run(seed: u64, count: u32, is_lossy: bool) -> (Server, Batcher<u32>) {
         }
         batcher.advance(now);
         while let Some(batch) = batcher.take(now) {
+            server.note_spans(&batcher.spans);
             server.accept(batch);
         }
         assert!(batcher.wakes_at().is_none_or(|at| at > now), "seed {seed} would spin");
@@ -205,7 +217,7 @@ fn run(seed: u64, count: u32, is_lossy: bool) -> (Server, Batcher<u32>) {
 #[test]
 fn every_record_is_read_once_in_the_order_of_its_key_at_the_reported_place() {
     let mut misrouted = 0;
-    for seed in 0..120 {
+    for seed in 0..240 {
         let is_lossy = seed % 5 < 2;
         let (server, batcher) = run(seed, 200, is_lossy);
         let (read, mut seen, mut last) = (server.read(), HashSet::new(), HashMap::new());
@@ -225,8 +237,9 @@ fn every_record_is_read_once_in_the_order_of_its_key_at_the_reported_place() {
 /// A connected batcher with records 0 and 1 on one key, and its server.
 fn two_records() -> (Batcher<u32>, Server) {
     let (mut batcher, mut server) = (Batcher::new(ProducerConfig::new("s")), Server::default());
-    server.reshard(1);
-    batcher.receive(grant());
+    server.reshard(16);
+    batcher.receive(server.open());
+    batcher.advance(Monotonic::ZERO);
     (0..2).for_each(|number| batcher.push(user_record(number, 1, 10), None, number, Monotonic::ZERO));
     (batcher, server)
 }
@@ -252,8 +265,7 @@ fn a_partition_key_is_in_one_aggregate_of_a_round_even_if_its_hash_keys_differ()
     server.reshard(1);
     let config = ProducerConfig { aggregate: true, max_aggregate_bytes: 2_500, ..ProducerConfig::new("s") };
     let mut batcher = Batcher::new(config);
-    batcher.set_shards(server.listing());
-    batcher.receive(grant());
+    batcher.receive(server.open());
     for number in 0..8 {
         let record = UserRecord { explicit_hash_key: Some(number.into()), ..user_record(number, 1, 400) };
         batcher.push(record, None, number, Monotonic::ZERO);
@@ -294,9 +306,8 @@ fn a_record_does_not_expire_while_it_waits_for_the_credits_of_a_slow_round() {
     let mut server = Server::default();
     server.reshard(2);
     let mut batcher = Batcher::new(ProducerConfig { aggregate: true, ..ProducerConfig::new("s") });
-    batcher.set_shards(server.listing());
+    batcher.receive(server.open());
     batcher.advance(Monotonic::ZERO);
-    batcher.receive(grant());
     batcher.push(user_record(0, 5, 5_000), None, 0, Monotonic::ZERO);
     batcher.push(user_record(1, 60, 5_000), None, 1, Monotonic::ZERO);
     for now in [1, 101].map(Monotonic::from_secs) {
@@ -354,6 +365,68 @@ fn a_new_call_gets_other_keys_at_once_and_the_same_key_after_the_old_call_has_re
     assert!(!batcher.awaits_before(mark) && batcher.metrics.records_retried == 0);
 }
 
+fn connect(batcher: &mut Batcher<u32>, shards: u128) -> Server {
+    let mut server = Server::default();
+    server.reshard(shards);
+    batcher.receive(server.open());
+    batcher.advance(Monotonic::ZERO);
+    server
+}
+
+#[test]
+fn each_shard_gets_its_records_in_the_order_of_their_puts_without_waiting_for_each_round() {
+    for shards in [1, 3, 7] {
+        let mut batcher = Batcher::new(ProducerConfig::new("s"));
+        let server = connect(&mut batcher, shards);
+        let mut last = HashMap::new();
+        let mut sent = 0;
+        for round in 0..3 {
+            let put = |number: u32| {
+                batcher.push(user_record(number, (5 * number + 1).into(), 0), None, number, Monotonic::ZERO)
+            };
+            (13 * round..13 * (round + 1)).for_each(put);
+            batcher.flush();
+            for entry in
+                batcher.take(Monotonic::ZERO).into_iter().flat_map(|batch| batch.records).flat_map(|it| it.entry)
+            {
+                let shard = server
+                    .shards
+                    .iter()
+                    .position(|(range, _)| range.contains(aggregation::hash_key(&entry.partition_key)));
+                assert!(last.insert(shard, entry.data.clone()) < Some(entry.data), "{shards} shards");
+                sent += 1;
+            }
+        }
+        assert_eq!(sent, 39, "{shards} shards");
+    }
+}
+
+#[test]
+fn a_reshard_holds_up_only_the_lanes_that_it_changes() {
+    let mut batcher = Batcher::new(ProducerConfig::new("s"));
+    connect(&mut batcher, 2);
+    batcher.push(user_record(0, 5, 10), None, 0, Monotonic::ZERO);
+    assert_eq!(take_count(&mut batcher, 20), 1);
+
+    let shard_starts = [0, u128::MAX / 4, u128::MAX / 2].into_iter().flat_map(u128::to_be_bytes).collect();
+    batcher.receive(ProduceResponse { shard_starts, ..Default::default() });
+    batcher.push(user_record(1, 5, 10), None, 1, Monotonic::ZERO);
+    batcher.push(user_record(2, 60, 10), None, 2, Monotonic::ZERO);
+    assert_eq!(take_count(&mut batcher, 40), 1);
+}
+
+#[test]
+fn a_node_that_reports_no_shards_gets_no_aggregate_even_as_a_resend() {
+    let mut batcher = Batcher::new(ProducerConfig { aggregate: true, ..ProducerConfig::new("s") });
+    connect(&mut batcher, 1);
+    (0..3).for_each(|number| batcher.push(user_record(number, 1, 10), None, number, Monotonic::ZERO));
+    assert_eq!(take_count(&mut batcher, 20), 1);
+
+    batcher.disconnect(&crate::latest::error(&error("ServiceUnavailable")));
+    batcher.receive(grant());
+    assert_eq!([20, 1_000].map(|millis| take_count(&mut batcher, millis)), [0, 3]);
+}
+
 fn take_count(batcher: &mut Batcher<u32>, millis: u64) -> usize {
     let now = Monotonic::from_millis(millis);
     batcher.advance(now);
@@ -370,7 +443,7 @@ fn the_buffer_time_of_one_lane_sends_the_others_too() {
 #[test]
 fn a_full_lane_and_a_resend_leave_alone_and_a_paused_lane_stays() {
     let mut batcher = Batcher::new(ProducerConfig { max_aggregate_bytes: 500, ..ProducerConfig::new("s") });
-    batcher.receive(grant());
+    connect(&mut batcher, 16);
     batcher.push(user_record(0, 5, 600), None, 0, Monotonic::ZERO);
     batcher.push(user_record(1, 60, 10), None, 1, Monotonic::ZERO);
     assert_eq!(take_count(&mut batcher, 0), 1, "the full lane");
@@ -385,13 +458,13 @@ fn a_full_lane_and_a_resend_leave_alone_and_a_paused_lane_stays() {
 
 /// Every 10 s, shard 0 stores the oldest record that it gets, and throttles the others. `fault` can choose another error
 /// for a record. Returns each record that failed, and the second of its failure.
-fn throttle(keys: &[u64], fault: impl Fn(u32, u64) -> Option<latest::Error>) -> Vec<(u32, u64)> {
+fn throttle(shards: u128, keys: &[u64], fault: impl Fn(u32, u64) -> Option<latest::Error>) -> Vec<(u32, u64)> {
     let retry = Retry::For(Duration::from_secs(30));
     let mut batcher = Batcher::new(ProducerConfig { retry, ..ProducerConfig::new("s") });
     for (id, key) in (0..).zip(keys) {
         batcher.push(user_record(id, *key, 10), None, id, Monotonic::ZERO);
     }
-    batcher.receive(grant());
+    connect(&mut batcher, shards);
     let mut failures = Vec::new();
     for second in (10..500).step_by(10) {
         let now = Monotonic::from_secs(second);
@@ -425,14 +498,14 @@ fn no_lane_gives_up_while_its_shard_accepts_records() {
     for seed in 0..30 {
         let random = SeededRandom::new(seed);
         let keys = [(); 30].map(|()| random.u64() % (1 + seed));
-        assert_eq!(throttle(&keys, |_, _| None), [], "seed {seed}");
+        assert_eq!(throttle(1, &keys, |_, _| None), [], "seed {seed}");
     }
 }
 
 #[test]
 fn the_progress_of_another_shard_does_not_extend_the_retries() {
     for fault in [error("ServiceUnavailable"), throttled_by(1)] {
-        assert_eq!(throttle(&[60, 5, 5, 5, 5, 5, 5, 5], |id, _| (id == 0).then(|| fault.clone())), [(0, 40)]);
+        assert_eq!(throttle(2, &[60, 5, 5, 5, 5, 5, 5, 5], |id, _| (id == 0).then(|| fault.clone())), [(0, 40)]);
     }
 }
 
@@ -442,7 +515,7 @@ fn a_record_that_may_be_stored_is_not_resent_after_the_window_despite_progress()
         assert!(id != 15 || second < 110, "resent at {second} s");
         ([5, 15].contains(&id) && second == 10).then(|| error("InternalFailure"))
     };
-    assert_eq!(throttle(&[5; 20], fault), [(15, 150)]);
+    assert_eq!(throttle(1, &[5; 20], fault), [(15, 150)]);
 }
 
 #[tokio::test]

@@ -72,7 +72,6 @@ pub struct Browse {
 pub struct Browsed {
     /// Empty if the read was throttled.
     pub records: Vec<Record>,
-    pub range: HashKeyRange,
     pub next: Counter,
     pub is_at_tip: bool,
     /// Not empty once a closed shard is read to its end.

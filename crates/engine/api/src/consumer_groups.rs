@@ -87,6 +87,8 @@ pub enum GroupUpdate {
     /// Stores a checkpoint, gives up the lease, or both.
     Checkpoint(LeaseId, Option<Checkpoint>, Release),
     Renew(WorkerId),
+    /// Renews, and raises the limit of the handovers that wait for the worker.
+    ProlongHandovers(WorkerId, Duration),
     Leave(WorkerId),
     /// Starts a new generation.
     Reset(GroupStart),

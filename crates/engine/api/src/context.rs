@@ -2,7 +2,8 @@
 
 use crate::{SecretKey, Session};
 use anabranch_runtime::SendWindow;
-use anabranch_types::{AccountId, Monotonic, RecordId, Region, RequestId, StreamUid, WriterId};
+use anabranch_types::{AccountId, HashKeyRange, Monotonic, RecordId, Region, RequestId, StreamUid, WriterId};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -96,6 +97,8 @@ pub struct RequestContext {
     pub deadline: Monotonic,
     /// Only PutRecord and PutRecords use it.
     pub numbering: Numbering,
+    /// The hash keys that a record's shard must have, by the record's position in a PutRecords.
+    pub spans: BTreeMap<usize, HashKeyRange>,
     /// The stream that a Produce call is bound to. Another stream of its name is then not found.
     pub stream_uid: Option<StreamUid>,
     /// That of the client's connection. Only the reads of a shard use it.

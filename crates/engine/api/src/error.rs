@@ -67,6 +67,8 @@ error_codes! {
     MissingAuthenticationToken = ("MissingAuthenticationTokenException", 400);
     /// A writer sent a number that it had promised not to send again. Only gRPC returns it.
     NumberSettled = ("NumberSettledException", 400);
+    /// A record's shard lacks some of the hash keys that its producer requires. Only gRPC returns it.
+    OutsideShard = ("OutsideShardException", 400);
     /// A shard's rate is exceeded. The message names the rate and the retry delay.
     ProvisionedThroughputExceeded = ("ProvisionedThroughputExceededException", 400);
     /// The body exceeds the server's limit.

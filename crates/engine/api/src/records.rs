@@ -188,8 +188,8 @@ impl PutEntry {
         self.explicit_hash_key.unwrap_or_else(|| self.partition_key.hash_key())
     }
 
-    /// Whether `AUTO` may choose its shard. Consumers silently drop the parts of an aggregate that is in another shard
-    /// than their keys.
+    /// Whether `AUTO` may choose its shard. KCL silently drops the parts of an aggregate that is in another shard than
+    /// their keys.
     pub fn can_spread(&self) -> bool {
         !self.data.starts_with(&AGGREGATE_MAGIC)
     }

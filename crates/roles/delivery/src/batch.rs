@@ -3,23 +3,23 @@
 use crate::limits::{OBJECT_BYTES, RANGE_BYTES};
 use anabranch_api::Record;
 use anabranch_channel::Object;
-use anabranch_types::{ChannelCompression, HashKeyRange, RecordFormat, Timestamp, without_bom};
+use anabranch_client::Ancestry;
+use anabranch_types::{ChannelCompression, RecordFormat, Timestamp, without_bom};
 use bytes::Bytes;
 use flate2::write::GzEncoder;
 use serde::de::IgnoredAny;
 use std::io::Write;
 
 const IN_MEMORY: &str = "compressing into a vector cannot fail";
-/// Some producers resend such a part and others do not, so as a record it could be a duplicate.
-const MISROUTED: &str = "misrouted: the aggregate has keys outside this shard, so consumers drop this part";
+/// Consumers skip such a part. As a dead letter, it is neither a duplicate nor lost.
+const MISROUTED: &str = "misrouted: a reshard put the aggregate into the wrong shard, and its producer sent it again";
 
 /// How the records of one shard are written.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(crate) struct Layout {
     pub format: RecordFormat,
     pub compression: ChannelCompression,
-    /// The shard's hash keys. The parts of an aggregate that consumers drop for them become dead letters.
-    pub hash_keys: HashKeyRange,
+    pub ancestry: Ancestry,
 }
 
 pub(crate) struct Batch {
@@ -59,15 +59,15 @@ impl Batch {
     pub fn push(&mut self, record: &Record, invalid_parts_max: u64) -> bool {
         self.record_bytes += record.data.len() + record.partition_key.len();
         self.arrivals = Some((self.arrivals.map_or(record.arrival, |(first, _)| first), record.arrival));
-        let hash_keys = self.layout.hash_keys;
+        let is_misrouted = self.layout.ancestry.is_resent(record.sequence_number, &record.data);
         let earlier = self.counts[Object::DeadLetters as usize];
         let fits = |batch: &Batch| batch.counts[Object::DeadLetters as usize] - earlier <= invalid_parts_max;
-        let push = |index: u64, data: &[u8], is_misrouted: bool| {
+        let push = |index: u64, data: &[u8]| {
             if fits(self) {
                 self.push_part(record, Some(index), data, is_misrouted);
             }
         };
-        if anabranch_client::visit_whole_aggregate(&record.data, hash_keys, push).is_none() {
+        if anabranch_client::visit_aggregate(&record.data, push).is_none() {
             self.push_part(record, None, &record.data, false);
         }
         fits(self)

@@ -100,10 +100,12 @@ impl<I: Io> Step<'_, I> {
         let reservation = self.slots.reserve(self.is_costly).await;
         let (batch, _) = self.read(range.next).await?;
         let is_whole = batch.skipped.is_none() && batch.arrivals.is_some_and(|(first, _)| first == range.arrival);
+        // Earlier versions log a range without the parts of aggregates that have keys of other shards, or with those parts
+        // as dead letters.
+        let is_complete = is_whole && batch.counts.iter().sum::<u64>() >= range.counts.iter().sum();
         let mut expired_records = 0;
         for ((logged, left), presence) in range.counts.iter_mut().zip(batch.counts).zip(&mut presence) {
-            // Version 0.2.0 logs and uploads a range without the misrouted parts of its aggregates.
-            if left > *logged && (is_whole || *presence == Presence::Missing) {
+            if (left != *logged && is_complete) || (left > *logged && *presence == Presence::Missing) {
                 *logged = left;
                 *presence = Presence::Missing;
             }
@@ -131,7 +133,7 @@ impl<I: Io> Step<'_, I> {
 
     /// Reads from the cursor up to `until`, and returns how far it got. Only a range that is not logged can end earlier.
     async fn read(&self, until: Counter) -> Result<(Batch, Counter), Stop> {
-        let mut batch = Batch::new(self.layout);
+        let mut batch = Batch::new(self.layout.clone());
         let mut next = self.cursor.next;
         let may_end = self.cursor.stage == Stage::Reading;
         let invalid_parts_max = if self.is_costly { u64::MAX } else { INVALID_PARTS_MAX };

@@ -4,7 +4,7 @@ mod races;
 use crate::batch::Layout;
 use anabranch_api::Record;
 use anabranch_types::{
-    ChannelCompression, Counter, HashKey, HashKeyRange, RecordFormat, SequenceNumber, ShardEpoch, ShardId, Timestamp,
+    ChannelCompression, Counter, HashKeyRange, RecordFormat, SequenceNumber, ShardEpoch, ShardId, Timestamp,
 };
 use std::io::Read;
 
@@ -31,7 +31,7 @@ fn record(nth: u64, data: &[u8]) -> Record {
 }
 
 fn layout(format: RecordFormat, compression: ChannelCompression) -> Layout {
-    Layout { format, compression, hash_keys: HashKeyRange::new(HashKey(0), HashKey(u128::MAX)).unwrap() }
+    Layout { format, compression, ancestry: anabranch_client::Ancestry::new(HashKeyRange::FULL, []) }
 }
 
 fn gunzip(body: &[u8]) -> Vec<u8> {

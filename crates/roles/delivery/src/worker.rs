@@ -10,6 +10,7 @@ use crate::step::{Step, Stop};
 use anabranch_api::ApiError;
 use anabranch_catalog::{NodeRole, NodeState, Shard, ShardMap};
 use anabranch_channel::{ChannelKey, Command, Cursor, Object, Stage};
+use anabranch_client::Ancestry;
 use anabranch_gateway::ChannelHandle;
 use anabranch_types::{Monotonic, NodeId, ShardEpoch, ShardId};
 use futures::StreamExt;
@@ -171,7 +172,9 @@ impl Worker {
     async fn step(&self, channel: &ChannelHandle, shard: &Shard, stored: Option<Cursor>, clears: bool) -> Outcome {
         let io = self.io(channel, shard);
         let settings = channel.settings();
-        let layout = Layout { format: settings.format, compression: settings.compression, hash_keys: shard.range };
+        let closed = channel.map.shards().iter().filter_map(|other| Some((other.range, other.ending()?)));
+        let ancestry = Ancestry::new(shard.range, closed);
+        let layout = Layout { format: settings.format, compression: settings.compression, ancestry };
         let cursor = stored.unwrap_or_else(|| channel.first_cursor(shard));
         let mut step = Step { io: &io, env: &self.delivery.env, slots: &self.slots, layout, cursor, is_costly: false };
         let mut result = self.slots.run(false, step.take(stored.is_some())).await;

@@ -230,6 +230,7 @@ fn context() -> RequestContext {
         region: Region::parse("us-east-1").expect("a valid region"),
         deadline: Monotonic::MAX,
         numbering: Numbering::None,
+        spans: std::collections::BTreeMap::new(),
         stream_uid: None,
         send_window: None,
     }

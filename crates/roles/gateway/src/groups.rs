@@ -168,6 +168,10 @@ pub(crate) async fn update(
         GroupUpdate::Renew(worker) => {
             return group.query(gateway, context, Query::Renew(group.key.clone(), worker)).await.map(|_| false);
         }
+        GroupUpdate::ProlongHandovers(worker, limit) => {
+            let query = Query::ProlongHandovers(group.key.clone(), worker, limit);
+            return group.query(gateway, context, query).await.map(|_| false);
+        }
         GroupUpdate::Checkpoint(lease, checkpoint, release) => {
             group.check_checkpoint(gateway, context, lease, checkpoint, release).await?;
             LeaseCommand::Checkpoint { shard: lease.shard, epoch: lease.epoch, checkpoint, release }

@@ -21,7 +21,7 @@ use anabranch_coordination::{Command, Executed, Query, Reply, Request, decode, e
 use anabranch_runtime::OnFailure;
 use batcher::Batcher;
 use bytes::Bytes;
-use renewals::{LeaseWrite, Renewals, renew};
+use renewals::{LeaseWrite, Renewals, renew, with_coordinator};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use turns::Turns;
@@ -146,6 +146,11 @@ pub(crate) async fn query(host: &HostedGroup, encoded: Bytes) -> Result<Bytes, N
     match &query {
         // The barrier may have taken most of a lease time.
         Query::Renew(key, worker) => renew(host, key, *worker).await?,
+        Query::ProlongHandovers(key, worker, limit) => {
+            renew(host, key, *worker).await?;
+            with_coordinator(host, |coordinator, leases| coordinator.prolong_handovers(leases, key, *worker, *limit))
+                .await?;
+        }
         Query::Watch { known, wait, .. } => {
             let mut revisions = shared.coordination.lease_revisions();
             let is_known = |reply| matches!(reply, Reply::Assignment(now) if now.fingerprint() == *known);

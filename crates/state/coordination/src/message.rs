@@ -112,6 +112,8 @@ pub enum Query {
     Channels,
     /// Needs feature level 16.
     Progress(ChannelKey),
+    /// Like `Renew`, and raises the limit of the handovers that wait for the worker. A leader of 0.7.0 rejects it.
+    ProlongHandovers(GroupKey, WorkerId, Duration),
 }
 
 impl Query {

@@ -197,7 +197,9 @@ impl State {
             }
             Query::Channels => Ok(Reply::Channels(self.channels.keys().collect())),
             Query::Progress(key) => Ok(Reply::Progress(Box::new(self.channels.progress(*key)))),
-            Query::Renew(key, worker) => self.leases.group_with(key, *worker).map(|_| Reply::Done(Some(*worker))),
+            Query::Renew(key, worker) | Query::ProlongHandovers(key, worker, _) => {
+                self.leases.group_with(key, *worker).map(|_| Reply::Done(Some(*worker)))
+            }
             Query::Watch { key, worker, .. } => self.leases.assignment(key, *worker).map(Reply::Assignment),
         };
         result.unwrap_or_else(Reply::Rejected)

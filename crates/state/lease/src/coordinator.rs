@@ -4,6 +4,7 @@ use crate::assignment::balance;
 use crate::command::{Change, Command};
 use crate::group::{Epoch, Group, GroupKey, WorkerId};
 use crate::leases::Leases;
+use crate::limits::HANDOVER_TIME;
 use crate::lineage::ShardInfo;
 use anabranch_types::{MapVersion, Monotonic, ShardId, StreamUid};
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,7 +32,7 @@ pub struct Coordinator {
 #[derive(Debug, Default)]
 struct Deadlines {
     workers: BTreeMap<WorkerId, Deadline>,
-    handovers: BTreeMap<(ShardId, Epoch), Deadline>,
+    handovers: BTreeMap<(ShardId, Epoch), Handover>,
     /// The group revision and stream version that were last found to need no plan.
     settled: Option<(u64, MapVersion)>,
 }
@@ -40,6 +41,15 @@ struct Deadlines {
 struct Deadline {
     at: Monotonic,
     restarts: u8,
+}
+
+/// A revoked lease that its owner has not released yet.
+#[derive(Debug, Clone, Copy)]
+struct Handover {
+    deadline: Deadline,
+    began: Monotonic,
+    /// The owner cannot extend the deadline beyond this time after `began`.
+    limit: Duration,
 }
 
 /// The worker's removal may be in the log already, so no renewal can hold. Renew again after
@@ -60,6 +70,32 @@ impl Coordinator {
             self.groups.entry(group.id).or_default().workers.insert(worker, Deadline::new(group, now));
         }
         Ok(())
+    }
+
+    /// Gives the owner of a revoked lease another lease time, within the handover's limit. Only a checkpoint of that
+    /// lease may call this. A renewal does not show that the worker still processes the shard.
+    pub fn extend_handover(&mut self, leases: &Leases, key: &GroupKey, lease: (ShardId, Epoch), now: Monotonic) {
+        let Ok(group) = leases.group(key) else { return };
+        if let Some(handover) = self.handover(group, lease) {
+            let at = (now + group.lease_time).min(handover.began + handover.limit);
+            if at > handover.deadline.at {
+                handover.deadline = Deadline { at, restarts: 0 };
+            }
+        }
+    }
+
+    /// Raises the limit of the handovers that wait for `worker`.
+    pub fn prolong_handovers(&mut self, leases: &Leases, key: &GroupKey, worker: WorkerId, limit: Duration) {
+        let Ok(group) = leases.group(key) else { return };
+        for (shard, lease) in group.leases_of(worker) {
+            if let Some(handover) = self.handover(group, (shard, lease.epoch)) {
+                handover.limit = handover.limit.max(limit);
+            }
+        }
+    }
+
+    fn handover(&mut self, group: &Group, lease: (ShardId, Epoch)) -> Option<&mut Handover> {
+        self.groups.get_mut(&group.id)?.handovers.get_mut(&lease)
     }
 
     /// Records that workers can renew and checkpoint now. A long gap since the last call was an outage, after which
@@ -132,11 +168,12 @@ impl Deadlines {
         let deadline = |known: Option<&Deadline>| known.copied().unwrap_or(Deadline::new(group, now));
         self.workers = group.workers.keys().map(|worker| (*worker, deadline(self.workers.get(worker)))).collect();
         let revoked = group.leases().filter(|(_, lease)| lease.is_revoked).map(|(shard, lease)| (shard, lease.epoch));
-        self.handovers = revoked.map(|lease| (lease, deadline(self.handovers.get(&lease)))).collect();
+        let new = Handover { deadline: Deadline::new(group, now), began: now, limit: HANDOVER_TIME };
+        self.handovers = revoked.map(|lease| (lease, self.handovers.get(&lease).copied().unwrap_or(new))).collect();
     }
 
     fn restart(&mut self, at: Monotonic) {
-        let all = self.workers.values_mut().chain(self.handovers.values_mut());
+        let all = self.workers.values_mut().chain(self.handovers.values_mut().map(|handover| &mut handover.deadline));
         for deadline in all.filter(|deadline| deadline.restarts < RESTARTS_MAX) {
             deadline.at = deadline.at.max(at);
             deadline.restarts += 1;
@@ -145,7 +182,7 @@ impl Deadlines {
 
     fn overdue(&self, now: Monotonic) -> Vec<Change> {
         let workers = self.workers.iter().filter(|(_, deadline)| deadline.at <= now);
-        let handovers = self.handovers.iter().filter(|(_, deadline)| deadline.at <= now);
+        let handovers = self.handovers.iter().filter(|(_, handover)| handover.deadline.at <= now);
         let seized = handovers.map(|((shard, epoch), _)| Change::Seize(*shard, *epoch));
         workers.map(|(worker, _)| Change::Expire(*worker)).chain(seized).collect()
     }

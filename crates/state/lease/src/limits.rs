@@ -12,3 +12,5 @@ pub const WORKER_NAME_BYTES_MAX: usize = 128;
 pub const LEASE_TIME_DEFAULT: Duration = Duration::from_secs(10);
 /// The lease times that a group may set.
 pub const LEASE_TIMES: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(3_600);
+/// How long a handover waits for an owner that keeps confirming its lease, unless the lease time is longer.
+pub const HANDOVER_TIME: Duration = Duration::from_secs(300);

@@ -162,6 +162,33 @@ fn a_handover_that_the_owner_ignores_is_forced_after_the_lease_time() {
     assert_eq!(world.held(workers[1]), [1]);
 }
 
+/// Returns the second at which the shard moves, if its owner confirms the lease for the first `confirmed` seconds.
+fn handover_seconds(confirmed: u64, limit: Option<Duration>) -> u64 {
+    let mut world = World::with_shards(2);
+    let workers = [world.join("a"), world.join("b")];
+    let lease = (ShardId(1), world.lease(1).epoch);
+    if let Some(limit) = limit {
+        world.coordinator.prolong_handovers(&world.leases, &key(), workers[0], limit);
+    }
+    let has_moved = |second: &u64| {
+        world.pass(1, &workers);
+        if *second <= confirmed {
+            world.coordinator.extend_handover(&world.leases, &key(), lease, world.now);
+        }
+        world.held(workers[1]) == [1]
+    };
+    (1..=1_000).find(has_moved).expect("every handover has a limit")
+}
+
+#[test]
+fn a_handover_waits_while_the_owner_confirms_the_lease_up_to_its_limit() {
+    assert_eq!(handover_seconds(60, None), 70);
+    assert_eq!(handover_seconds(u64::MAX, None), 300);
+    assert_eq!(handover_seconds(u64::MAX, Some(Duration::from_secs(5))), 300);
+    assert_eq!(handover_seconds(u64::MAX, Some(Duration::from_secs(900))), 900);
+    assert_eq!(handover_seconds(0, Some(Duration::from_secs(900))), 10);
+}
+
 #[test]
 fn a_silent_worker_expires_and_a_new_leader_gives_it_a_full_lease_time_first() {
     let mut world = World::with_shards(1);

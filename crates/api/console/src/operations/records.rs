@@ -8,7 +8,7 @@ use crate::input::{Stream, invalid};
 use crate::service::ConsoleBackend;
 use anabranch_api::{ApiError, Browse, BrowseStart, Browsed, ErrorCode, IteratorStart, Record, RequestContext};
 use anabranch_types::limits::{GET_RECORDS_COUNT_MAX, RECORD_BYTES_MAX};
-use anabranch_types::{Counter, HashKeyRange, SequenceNumber, ShardId, Timestamp};
+use anabranch_types::{Counter, SequenceNumber, ShardId, Timestamp};
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use memchr::memmem::Finder;
@@ -182,7 +182,7 @@ fn select(request: &ReadRecords, mut slice: Slice, browsed: &Browsed) -> Slice {
     let cursor = |counter: Counter, part| Cursor { shard, start: Start::Counter(counter.bits().to_string()), part };
     let users = browsed.records.iter().enumerate().flat_map(|(nth, record)| {
         let first_part = if nth == 0 { slice.cursor.part } else { 0 };
-        let users = user_records(record, browsed.range).into_iter();
+        let users = user_records(record).into_iter();
         users.filter(move |user| user.part.is_none_or(|part| part >= first_part)).map(move |user| (record, user))
     });
     let mut kept = VecDeque::new();
@@ -233,10 +233,10 @@ fn select(request: &ReadRecords, mut slice: Slice, browsed: &Browsed) -> Slice {
     Slice { cursor: cursor(browsed.next, part), is_at_tip: browsed.is_at_tip, children, ..slice }
 }
 
-/// The records in `record` that a consumer of a shard with the hash keys `range` gets.
-fn user_records(record: &Record, range: HashKeyRange) -> Vec<UserRecord> {
+/// The parts of an aggregate, or else the record itself.
+fn user_records(record: &Record) -> Vec<UserRecord> {
     let data = Some(&record.data).filter(|data| data.len() <= AGGREGATE_BYTES_MAX);
-    let Some(parts) = data.and_then(|data| anabranch_client::unpack_aggregate(data, range)) else {
+    let Some(parts) = data.and_then(anabranch_client::unpack_aggregate) else {
         let key = String::from_utf8_lossy(&record.partition_key).into();
         return vec![UserRecord { part: None, key, data: record.data.clone() }];
     };

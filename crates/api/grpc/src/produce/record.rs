@@ -2,7 +2,7 @@
 
 use crate::errors::CallError;
 use anabranch_api::{PutEntry, PutRecordOutput};
-use anabranch_types::{HashKey, Monotonic, RecordId, WriterId};
+use anabranch_types::{HashKey, HashKeyRange, Monotonic, RecordId, WriterId};
 
 /// The charge for a record in its queue, besides its data and key.
 pub(crate) const PENDING_RECORD_BYTES: usize = 256;
@@ -23,6 +23,8 @@ pub(super) struct QueuedRecord {
     pub deadline: Monotonic,
     /// Set on all records of a call that has a writer.
     pub id: Option<RecordId>,
+    /// The hash keys that its shard must have. Boxed, because few records have them.
+    pub span: Option<Box<HashKeyRange>>,
 }
 
 impl QueuedRecord {
@@ -30,7 +32,7 @@ impl QueuedRecord {
         let route = entry.as_ref().ok().and_then(|entry| entry.explicit_hash_key).unwrap_or(key);
         // The backend then need not hash the key again.
         let entry = entry.map(|entry| PutEntry { explicit_hash_key: Some(route), ..entry }).map_err(Box::new);
-        QueuedRecord { number, batch, key, route, entry, deadline, id: None }
+        QueuedRecord { number, batch, key, route, entry, deadline, id: None, span: None }
     }
 
     /// Queues it for the shard that `AUTO` will choose, in no order with other records. Without an identity, that shard

@@ -373,6 +373,7 @@ fn pause(error: &ApiError) -> Option<Duration> {
         | ErrorCode::MissingAuthenticationToken
         | ErrorCode::DryRunOperation
         | ErrorCode::NumberSettled
+        | ErrorCode::OutsideShard
         | ErrorCode::RequestEntityTooLarge
         | ErrorCode::ResourceInUse
         | ErrorCode::ResourceNotFound

@@ -7,6 +7,7 @@ use super::outages::Outages;
 use super::record::{Outcome, QueuedRecord, RecordResult};
 use super::results::Results;
 use super::sequencer::Sequencer;
+use super::shards::{ShardReport, spans_in};
 use super::writers::{CallWriter, Writers, writer_in};
 use crate::call::Call;
 use crate::charged_body::no_memory;
@@ -20,9 +21,10 @@ use anabranch_proto::latest::{ProduceBatch, ProduceOpen, ProduceRequest, Produce
 use anabranch_runtime::Charge;
 use anabranch_telemetry::WriteTraces;
 use anabranch_types::limits::RECORD_BYTES_MAX;
-use anabranch_types::{GroupId, Monotonic, RecordDistribution, StreamUid};
+use anabranch_types::{GroupId, HashKeyRange, Monotonic, RecordDistribution, StreamUid};
 use futures::future::{BoxFuture, FutureExt};
 use futures::stream::{FuturesUnordered, StreamExt};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -53,7 +55,7 @@ pub(crate) async fn run(
     let Ok(opened) = opened else {
         return Err(Status::deadline_exceeded("The open message did not arrive in time."));
     };
-    let Opened { stream, uid, record_timeout, writer, is_packed } = opened?;
+    let Opened { stream, uid, record_timeout, writer, is_packed, reports_shards } = opened?;
     call.bytes.set_data_stream(stream.stream_name().cloned());
     let limits = &call.shared.options.limits;
     let revoked = revocation(call.clone(), stream.clone()).boxed();
@@ -63,6 +65,7 @@ pub(crate) async fn run(
         record_timeout,
         writer,
         is_packed,
+        shard_report: reports_shards.then(ShardReport::default),
         sequencer: Sequencer::default(),
         credits: Credits::new(limits.produce_records, limits.produce_bytes),
         batches: Batches::default(),
@@ -96,6 +99,7 @@ struct Opened {
     record_timeout: Duration,
     writer: Option<CallWriter>,
     is_packed: bool,
+    reports_shards: bool,
 }
 
 /// Reads the open message and looks up the data stream that it names.
@@ -104,10 +108,10 @@ async fn open(call: &Call, inbound: &mut Streaming<ProduceRequest>) -> Result<Op
         call.bytes.release(call.bytes.take_message_bytes());
         message.step
     });
-    let Some(Step::Open(ProduceOpen { stream, record_timeout, writer_id, packed, unique_numbers, stream_uid })) = first
-    else {
+    let Some(Step::Open(open)) = first else {
         return Err(CallError::field("open", "must be the first message").to_status());
     };
+    let ProduceOpen { stream, record_timeout, writer_id, packed, unique_numbers, stream_uid, report_shards } = open;
     let opened = async {
         let stream = wire::stream_in(stream).map_err(|error| error.within("open"))?;
         let record_timeout = record_timeout_in(call, record_timeout)?;
@@ -116,7 +120,7 @@ async fn open(call: &Call, inbound: &mut Streaming<ProduceRequest>) -> Result<Op
         let mut context = call.context_until(call.request_id, call.env.clock.monotonic() + call.request_timeout());
         context.stream_uid = (stream_uid != 0).then_some(StreamUid(stream_uid));
         let uid = call.service.open_puts(&context, stream.clone()).await?;
-        Ok(Opened { stream, uid, record_timeout, writer, is_packed: packed })
+        Ok(Opened { stream, uid, record_timeout, writer, is_packed: packed, reports_shards: report_shards })
     };
     opened.await.map_err(|error: CallError| error.to_status())
 }
@@ -156,6 +160,7 @@ struct Session {
     writer: Option<CallWriter>,
     /// Whether stored records are reported as ranges.
     is_packed: bool,
+    shard_report: Option<ShardReport>,
     sequencer: Sequencer,
     credits: Credits,
     batches: Batches,
@@ -271,13 +276,14 @@ impl Session {
     /// A protocol violation ends the stream before any record of its batch is written.
     fn take_batch(&mut self, batch: ProduceBatch, message_bytes: usize) -> Result<(), End> {
         let writers = Writers::of(&batch, self.writer, &self.call.caller.principal)?;
-        let ProduceBatch { batch: number, records, packed_records, first_number, .. } = batch;
+        let ProduceBatch { batch: number, records, packed_records, first_number, spans, .. } = batch;
+        let spans = spans_in(spans)?;
         let (pending, bytes) = if packed_records.is_empty() {
             let records = records.into_iter().map(|record| Ok(record.into()));
-            self.enqueue(number, records, &writers, "batch.records", ".entry")?
+            self.enqueue(number, records, &writers, spans, "batch.records", ".entry")?
         } else if records.is_empty() {
             let records = intake::packed(&packed_records, first_number);
-            self.enqueue(number, records, &writers, "batch.packed_records", "")?
+            self.enqueue(number, records, &writers, spans, "batch.packed_records", "")?
         } else {
             return Err(CallError::field("batch.records", "must be empty in a packed batch").into());
         };
@@ -296,6 +302,7 @@ impl Session {
         batch: u64,
         records: impl Iterator<Item = Result<SentRecord, CallError>>,
         writers: &Writers,
+        mut spans: BTreeMap<u64, HashKeyRange>,
         list: &str,
         entry: &str,
     ) -> Result<(usize, u64), CallError> {
@@ -320,8 +327,9 @@ impl Session {
             let checked = checked.map_err(|error| error.within(&format!("{list}[{count}]{entry}")));
             has_invalid |= checked.is_err();
 
+            let span = spans.remove(&record.number).map(Box::new);
             let mut queued =
-                QueuedRecord { id, ..QueuedRecord::new(record.number, batch, record.key, checked, deadline) };
+                QueuedRecord { id, span, ..QueuedRecord::new(record.number, batch, record.key, checked, deadline) };
             if distribution == Some(RecordDistribution::Auto) {
                 queued.spread();
             }
@@ -335,6 +343,9 @@ impl Session {
         }
         if !(1..=BATCH_RECORDS_MAX).contains(&count) {
             return Err(CallError::field(list, "must have 1 to 5,000 records"));
+        }
+        if !spans.is_empty() {
+            return Err(CallError::field("batch.spans", "must name only records of this batch"));
         }
         Ok((count, bytes))
     }
@@ -364,6 +375,8 @@ impl Session {
             let timeout = self.call.request_timeout();
             let mut context = self.call.context_until(self.call.new_request_id(), now + timeout);
             context.stream_uid = Some(self.uid);
+            let spans = records.iter().enumerate().filter_map(|(at, record)| Some((at, **record.span.as_ref()?)));
+            context.spans = spans.collect();
             if self.writer.is_some() {
                 let ids = records.iter().map(|record| record.id.expect("a writer's records have identities"));
                 context.numbering = Numbering::Given(ids.collect());
@@ -439,7 +452,12 @@ impl Session {
             }
         }
         let credits = if self.is_reading { self.credits.grant() } else { None };
-        ProduceResponse { credits, stream_uid: self.uid.0, ..results.message }
+        let shard_starts = self.shard_report.as_mut().and_then(|report| {
+            let routes = self.call.service.routes(&self.call.context(), &self.stream)?;
+            Some(report.next(&*routes))
+        });
+        let shard_starts = shard_starts.unwrap_or_default();
+        ProduceResponse { credits, stream_uid: self.uid.0, shard_starts, ..results.message }
     }
 }
 

@@ -11,8 +11,11 @@ use anabranch_types::limits::RECORD_BYTES_DEFAULT;
 use futures::StreamExt;
 use futures::future::OptionFuture;
 use prost::Message;
+use std::time::Duration;
 use tokio::sync::mpsc;
 use tonic::{Request, Status};
+
+const HANDOVER_TIME_MAX: Duration = Duration::from_secs(3_600);
 
 impl Call {
     fn groups(&self) -> Result<&dyn api::ConsumerGroups, ApiError> {
@@ -101,7 +104,13 @@ pub(super) async fn checkpoint(call: &Call, request: CheckpointRequest) -> Resul
 
 pub(super) async fn renew(call: &Call, request: RenewRequest) -> Result<RenewResponse, CallError> {
     let worker = worker_in(request.worker)?;
-    call.update_group(worker.group, GroupUpdate::Renew(WorkerId(worker.id))).await
+    let id = WorkerId(worker.id);
+    let update = match request.handover_time.map(Duration::try_from) {
+        None => GroupUpdate::Renew(id),
+        Some(Ok(limit)) if limit <= HANDOVER_TIME_MAX => GroupUpdate::ProlongHandovers(id, limit),
+        Some(_) => return Err(CallError::field("handover_time", "must be a duration of at most 1 h")),
+    };
+    call.update_group(worker.group, update).await
 }
 
 pub(super) async fn leave(call: &Call, request: LeaveRequest) -> Result<LeaveResponse, CallError> {

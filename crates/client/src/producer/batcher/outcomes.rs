@@ -2,8 +2,7 @@
 
 use super::Batcher;
 use crate::producer::Stored;
-use crate::producer::lane::{Entry, Outcome, Pending};
-use crate::producer::progress::throttling_shard;
+use crate::producer::lane::{Entry, Outcome, Pending, Round};
 use crate::{Error, ErrorKind, latest};
 use anabranch_proto::latest::{ProduceFailed, ProduceResponse, ProduceStoredRange};
 use anabranch_types::{Monotonic, SequenceNumber};
@@ -11,6 +10,8 @@ use std::sync::Arc;
 
 /// The code with which the server rejects a number that its writer has settled.
 const NUMBER_SETTLED: &str = "NumberSettledException";
+/// The code with which it rejects an aggregate whose keys are in several shards.
+const OUTSIDE_SHARD: &str = "OutsideShardException";
 
 /// What becomes of the records of one entry.
 enum Verdict {
@@ -27,9 +28,16 @@ enum Verdict {
     /// The entry is sent again under a new identity. The server has forgotten whether it has the old one, and storing a
     /// record twice is better than losing it.
     Renumber,
-    /// A reshard put the aggregate into a shard that does not cover all its keys. Consumers drop it, so its records are
-    /// packed again.
+    /// A reshard has divided the aggregate's keys, so its records are packed again.
     Misrouted,
+}
+
+/// The records of settled rounds that must be sent again.
+struct Unwritten<T> {
+    resends: Vec<Vec<Pending<T>>>,
+    misrouted: Vec<Pending<T>>,
+    /// When the first of those rounds with a failure was sent.
+    failing_since: Option<Monotonic>,
 }
 
 impl<T> Batcher<T> {
@@ -39,6 +47,7 @@ impl<T> Batcher<T> {
             self.credits.add(granted.records, granted.bytes);
             self.is_starved = false;
         }
+        self.follow_shards(&response.shard_starts);
 
         for stored in response.stored {
             self.set_outcome(stored.number, Outcome::Stored(stored.shard_id.into(), stored.sequence_number.into()));
@@ -75,103 +84,87 @@ impl<T> Batcher<T> {
 
     /// Ignores a number that is not in flight, or has an outcome already.
     fn set_outcome(&mut self, number: u64, outcome: Outcome) {
-        if let Outcome::Stored(shard_id, _) = &outcome {
-            self.progress.note_stored(shard_id);
-        }
-
-        let Some((_, lane)) = self.rounds.range(..=number).next_back() else { return };
-        let Some(round) = &mut self.lanes[*lane].round else { return };
-        if let Some(entry) = round.entries.get_mut((number - round.first_number) as usize)
+        let Some((&first_number, &start)) = self.rounds.range(..=number).next_back() else { return };
+        let index = self.lane_of(start);
+        let lane = &mut self.lanes[index];
+        let Some(round) = lane.rounds.iter_mut().find(|round| round.first_number == first_number) else { return };
+        if let Some(entry) = round.entries.get_mut((number - first_number) as usize)
             && entry.outcome.is_none()
         {
+            lane.has_failure |= !matches!(outcome, Outcome::Stored(..));
             entry.outcome = Some(outcome);
             round.outcomes_missing -= 1;
         }
     }
 
-    /// Settles the lane's round if it has all its outcomes. A round with an aggregate in an unknown shard first waits
-    /// for a new list of shards, until its records time out.
-    pub(super) fn settle_if_complete(&mut self, index: usize, now: Monotonic) {
-        let Some(round) = self.lanes[index].round.as_mut().filter(|round| round.outcomes_missing == 0) else { return };
-        round.completed_at.get_or_insert(now);
-
-        let is_resolved = round.entries.iter().all(|entry| match &entry.outcome {
-            Some(Outcome::Stored(shard_id, _)) if entry.count > 1 => self.shards.contains_key(&**shard_id),
-            _ => true,
-        });
-        if is_resolved || self.has_expired(index, now) {
-            self.settle(index, &self.timed_out(), now);
+    /// Ends the lane's oldest rounds that have all their outcomes. After a failure it waits for all rounds, so that the
+    /// resends keep their order.
+    pub(super) fn settle(&mut self, index: usize, now: Monotonic) {
+        let lane = &mut self.lanes[index];
+        let complete = lane.rounds.iter().take_while(|round| round.outcomes_missing == 0).count();
+        if complete == 0 || (lane.has_failure && complete < lane.rounds.len()) {
+            return;
         }
+        lane.has_failure = false;
+        let rounds: Vec<_> = lane.rounds.drain(..complete).collect();
+        // Only new records follow another round, and their numbers are their identities.
+        lane.numbered_from = lane.rounds.front().map_or(lane.numbered_from, |round| round.first_number);
+
+        let mut unwritten = Unwritten { resends: Vec::new(), misrouted: Vec::new(), failing_since: None };
+        for round in rounds {
+            self.rounds.remove(&round.first_number);
+            self.settle_round(index, round, &mut unwritten, now);
+        }
+
+        let Unwritten { mut resends, mut misrouted, failing_since } = unwritten;
+        for pending in resends.iter_mut().flatten().chain(&mut misrouted) {
+            pending.failing_since = pending.failing_since.or(failing_since);
+            self.metrics.records_retried += 1;
+        }
+        self.lanes[index].requeue(resends, misrouted);
+        self.lanes[index].pause_after_round(failing_since.is_some(), now);
     }
 
-    /// Ends a lane's complete round. Each record gets its result, or returns to the lane. An aggregate in an unknown
-    /// shard fails with `unresolved`.
-    pub(super) fn settle(&mut self, index: usize, unresolved: &Error, now: Monotonic) {
-        let Some(round) = self.lanes[index].round.take() else { return };
-        self.rounds.remove(&round.first_number);
-
+    /// Gives each record of a complete round its result, or adds it to `unwritten`.
+    fn settle_round(&mut self, index: usize, round: Round<T>, unwritten: &mut Unwritten<T>, now: Monotonic) {
         let mut records = round.records.into_iter();
-        let mut resends: Vec<Vec<Pending<T>>> = Vec::new();
-        let mut misrouted = Vec::new();
-        let mut has_failed = false;
         for Entry { count, outcome } in round.entries {
             if matches!(outcome, Some(Outcome::Unknown(_))) {
                 records.as_mut_slice()[0].unconfirmed_since.get_or_insert(round.sent_at);
             }
-            let verdict = self.verdict(outcome, &records.as_slice()[..count], unresolved);
             let entry = records.by_ref().take(count);
-            match verdict {
+            match self.verdict(outcome) {
                 Verdict::Stored { shard_id, sequence_number } => {
                     self.lanes[index].stored_at = now;
-                    self.metrics.last_error.take_if(|_| !has_failed);
+                    self.metrics.last_error.take_if(|_| unwritten.failing_since.is_none());
                     self.finish_stored(entry, &shard_id, &sequence_number, now);
                 }
                 Verdict::Failed(error) => entry.for_each(|pending| self.finish(pending, Err(error.clone()))),
                 Verdict::Retry(error) => {
-                    if let Some(shard_id) = throttling_shard(&error) {
-                        self.lanes[index].throttled_by = Some(shard_id);
-                    }
                     self.metrics.last_error = Some(error);
-                    has_failed = true;
-                    resends.push(entry.collect());
+                    unwritten.failing_since.get_or_insert(round.sent_at);
+                    unwritten.resends.push(entry.collect());
                 }
-                Verdict::Blocked => resends.push(entry.collect()),
+                Verdict::Blocked => unwritten.resends.push(entry.collect()),
                 Verdict::Renumber => {
                     let mut entry: Vec<_> = entry.collect();
                     entry[0].identity = None;
-                    resends.push(entry);
+                    unwritten.resends.push(entry);
                 }
                 Verdict::Misrouted => {
                     self.metrics.aggregates_misrouted += 1;
-                    has_failed = true;
-                    misrouted.extend(entry);
+                    unwritten.failing_since.get_or_insert(round.sent_at);
+                    unwritten.misrouted.extend(entry);
                 }
             }
         }
-
-        for pending in resends.iter_mut().flatten().chain(&mut misrouted) {
-            pending.failing_since = pending.failing_since.or(has_failed.then_some(round.sent_at));
-            self.metrics.records_retried += 1;
-        }
-        let lane = &mut self.lanes[index];
-        lane.requeue(resends, misrouted);
-        lane.throttled_by.take_if(|_| lane.resends.is_empty());
-        lane.pause_after_round(has_failed, now);
     }
 
-    fn verdict(&self, outcome: Option<Outcome>, records: &[Pending<T>], unresolved: &Error) -> Verdict {
+    fn verdict(&self, outcome: Option<Outcome>) -> Verdict {
         match outcome {
-            Some(Outcome::Stored(shard_id, sequence_number)) if records.len() == 1 => {
-                Verdict::Stored { shard_id, sequence_number }
-            }
-            Some(Outcome::Stored(shard_id, sequence_number)) => match self.shards.get(&*shard_id) {
-                Some(range) if records.iter().all(|record| range.contains(record.hash)) => {
-                    Verdict::Stored { shard_id, sequence_number }
-                }
-                Some(_) => Verdict::Misrouted,
-                None => Verdict::Failed(unresolved.clone()),
-            },
+            Some(Outcome::Stored(shard_id, sequence_number)) => Verdict::Stored { shard_id, sequence_number },
             Some(Outcome::Failed(error)) if error.code() == Some(NUMBER_SETTLED) => Verdict::Renumber,
+            Some(Outcome::Failed(error)) if error.code() == Some(OUTSIDE_SHARD) => Verdict::Misrouted,
             Some(Outcome::Failed(error) | Outcome::Unknown(error)) => {
                 if self.config.retry.applies_to(&error) {
                     Verdict::Retry(error)

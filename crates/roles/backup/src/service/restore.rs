@@ -247,6 +247,7 @@ impl BackupService {
             region: Region::parse("us-east-1").expect("a valid region"),
             deadline: self.deadline(),
             numbering: anabranch_api::Numbering::None,
+            spans: std::collections::BTreeMap::new(),
             stream_uid: None,
             send_window: None,
         };

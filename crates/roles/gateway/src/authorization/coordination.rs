@@ -123,7 +123,10 @@ impl ConsumerGroups for AuthorizedGateway {
     fn update<'a>(&'a self, context: &'a RequestContext, group: GroupSelector, update: GroupUpdate) -> Call<'a, bool> {
         Box::pin(async move {
             let actions = match update {
-                GroupUpdate::Checkpoint(..) | GroupUpdate::Renew(_) | GroupUpdate::Leave(_) => WORKER_ACTIONS,
+                GroupUpdate::Checkpoint(..)
+                | GroupUpdate::Renew(_)
+                | GroupUpdate::ProlongHandovers(..)
+                | GroupUpdate::Leave(_) => WORKER_ACTIONS,
                 GroupUpdate::Reset(_) => &["ResetConsumerGroup"],
                 GroupUpdate::Delete => &["DeleteConsumerGroup"],
             };

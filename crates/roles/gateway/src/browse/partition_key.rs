@@ -4,7 +4,7 @@ use super::read;
 use crate::gateway::Gateway;
 use anabranch_api::{Browse, BrowseStart, Numbering, Principal, Record, RequestContext};
 use anabranch_catalog::StreamMap;
-use anabranch_types::{HashKey, HashKeyRange, Monotonic, PartitionKey, Region, RequestId, ShardId, StreamName};
+use anabranch_types::{HashKey, Monotonic, PartitionKey, Region, RequestId, ShardId, StreamName};
 use futures::future::BoxFuture;
 use std::sync::Arc;
 
@@ -30,6 +30,7 @@ impl Gateway {
                 region: Region::parse("us-east-1").expect("a valid region"),
                 deadline,
                 numbering: Numbering::None,
+                spans: std::collections::BTreeMap::new(),
                 stream_uid: Some(map.stream.uid),
                 send_window: None,
             };
@@ -48,14 +49,14 @@ pub(crate) async fn partition_key(
 ) -> Option<String> {
     let request = Browse { stream, shard, start: BrowseStart::Newest(SAMPLE_RECORDS), records_max: SAMPLE_RECORDS };
     let sample = read(gateway, context, request).await.ok()?;
-    let mut keys = sample.records.iter().flat_map(|record| keys_in(record, sample.range));
+    let mut keys = sample.records.iter().flat_map(keys_in);
     keys.find(|key| PartitionKey::hash_key_of(key.as_bytes()) == hash).map(|key| key.to_string())
 }
 
 /// The keys that the producer wrote, which an aggregate hides.
-fn keys_in(record: &Record, range: HashKeyRange) -> Vec<Arc<str>> {
+fn keys_in(record: &Record) -> Vec<Arc<str>> {
     let data = Some(&record.data).filter(|data| data.len() <= AGGREGATE_BYTES_MAX);
-    match data.and_then(|data| anabranch_client::unpack_aggregate(data, range)) {
+    match data.and_then(anabranch_client::unpack_aggregate) {
         Some(parts) => parts.into_iter().map(|part| part.partition_key).collect(),
         None => vec![String::from_utf8_lossy(&record.partition_key).into()],
     }

@@ -111,6 +111,7 @@ fn own_context() -> RequestContext {
         region: Region::parse("us-east-1").expect("it is a region"),
         deadline: Monotonic::MAX,
         numbering: anabranch_api::Numbering::None,
+        spans: std::collections::BTreeMap::new(),
         stream_uid: None,
         send_window: None,
     }

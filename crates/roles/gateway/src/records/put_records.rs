@@ -5,7 +5,7 @@
 
 use super::cap::CappedStream;
 use super::parking::Unrouted;
-use super::route::{IndexedRecord, Part, SMALL_ITEM_BYTES, plain_bytes_max};
+use super::route::{IndexedRecord, Part, SMALL_ITEM_BYTES, plain_bytes_max, shard_of};
 use super::send::{SentPart, lost_majority, send};
 use super::{cap, compression, distribution, identities, merging};
 use crate::encryption;
@@ -82,6 +82,7 @@ pub(crate) async fn put(
 
         // Not before the lookup: an earlier attempt may have stored the record while the stream was `AUTO`.
         put.reject_keyless(operation).inspect_err(|_| meter.mark_invalid())?;
+        put.reject_outside_shard();
         if let Err(error) = &cap_admission {
             put.records.iter().for_each(|(position, _)| put.results[*position] = Some(Err(error.clone())));
             meter.count_capped(put.records.len() as u64);
@@ -175,6 +176,23 @@ impl<'a> Put<'a> {
             self.results[position] = Some(Err(error));
         }
         Ok(())
+    }
+
+    /// Call it after the lookup: an earlier attempt may have stored the record before the reshard.
+    fn reject_outside_shard(&mut self) {
+        let Put { context, map, records, results, .. } = self;
+        if context.spans.is_empty() {
+            return;
+        }
+
+        let is_outside = |(position, record): &mut IndexedRecord| {
+            context.spans.get(position).is_some_and(|span| !shard_of(map, record).range.covers(*span))
+        };
+        for (position, _) in records.extract_if(.., is_outside) {
+            let message =
+                "The record's shard lacks some hash keys of its span. Pack its parts again for the new shards.";
+            results[position] = Some(Err(ApiError::new(ErrorCode::OutsideShard, message)));
+        }
     }
 
     /// Sends the remaining records, and charges them to the stream's `cap`.

@@ -47,6 +47,7 @@ pub fn context() -> RequestContext {
         region: Region::parse("eu-west-1").expect("a region"),
         deadline: Monotonic::MAX,
         numbering: anabranch_api::Numbering::None,
+        spans: std::collections::BTreeMap::new(),
         stream_uid: None,
         send_window: None,
     }

@@ -32,16 +32,16 @@ impl LeaseWrite {
         LeaseWrite { key, checkpoint }
     }
 
-    /// Renews the owner of a checkpoint's lease. A checkpoint under an earlier epoch renews no worker.
+    /// Renews the owner of a checkpoint's lease, and extends its handover. A checkpoint under an earlier epoch renews no
+    /// worker.
     pub async fn arrive(&self, host: &HostedGroup) -> Result<(), NodeError> {
         #[cfg(feature = "planted-bugs")]
         if is_bug_planted() {
             return Ok(());
         }
-        match self.lease(host).await.and_then(|lease| lease.owner) {
-            Some(worker) => renew(host, &self.key, worker).await,
-            None => Ok(()),
-        }
+        let Some(worker) = self.lease(host).await.and_then(|lease| lease.owner) else { return Ok(()) };
+        renew(host, &self.key, worker).await?;
+        self.extend_handover(host).await
     }
 
     /// Renews the worker that `reply` proves alive, and reports a checkpoint's lease as revoked if it has ended since.
@@ -56,12 +56,21 @@ impl LeaseWrite {
             return with_coordinator(host, renew).await.map(drop);
         }
         renew(host, &self.key, worker).await?;
+        self.extend_handover(host).await?;
 
         let keeps_lease = matches!(self.checkpoint, Some((_, _, Release::Keep)));
         if keeps_lease && self.lease(host).await.is_none() {
             *reply = Reply::Revoked(worker);
         }
         Ok(())
+    }
+
+    async fn extend_handover(&self, host: &HostedGroup) -> Result<(), NodeError> {
+        let Some((shard, epoch, _)) = self.checkpoint else { return Ok(()) };
+        let extend = |coordinator: &mut Coordinator, leases: &Leases| {
+            coordinator.extend_handover(leases, &self.key, (shard, epoch), host.monotonic());
+        };
+        with_coordinator(host, extend).await
     }
 
     async fn lease(&self, host: &HostedGroup) -> Option<Lease> {

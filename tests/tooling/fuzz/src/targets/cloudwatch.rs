@@ -75,6 +75,7 @@ pub fn requests(bytes: &[u8]) {
         region: Region::parse("us-east-1").expect("the region is valid"),
         deadline: Monotonic::MAX,
         numbering: anabranch_api::Numbering::None,
+        spans: std::collections::BTreeMap::new(),
         stream_uid: None,
         send_window: None,
     };

@@ -34,6 +34,7 @@ pub fn context() -> RequestContext {
         region: Region::parse("eu-west-1").expect("a region"),
         deadline: Monotonic::from_secs(1),
         numbering: anabranch_api::Numbering::None,
+        spans: std::collections::BTreeMap::new(),
         stream_uid: None,
         send_window: None,
     }

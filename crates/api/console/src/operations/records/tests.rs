@@ -31,7 +31,7 @@ fn browse(first: u64) -> Browsed {
         is_encrypted: false,
     });
     let children = vec![ShardId(1)];
-    Browsed { records: records.collect(), range: HashKeyRange::FULL, next: counter(4), is_at_tip: true, children }
+    Browsed { records: records.collect(), next: counter(4), is_at_tip: true, children }
 }
 
 fn request(mut fields: Value) -> ReadRecords {

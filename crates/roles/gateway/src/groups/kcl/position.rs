@@ -8,7 +8,7 @@ use crate::records::get_shard_iterator::first_counter;
 use anabranch_api::{ApiError, Browse, BrowseStart, Checkpoint, GroupStart, IteratorStart, Record, messages};
 use anabranch_catalog::{Shard, StreamMap};
 use anabranch_types::limits::GET_RECORDS_COUNT_MAX;
-use anabranch_types::{Counter, HashKeyRange, SequenceNumber, Timestamp};
+use anabranch_types::{Counter, SequenceNumber, Timestamp};
 use std::time::Duration;
 
 /// The number of records at which the search for a shard's last record stops.
@@ -90,6 +90,6 @@ fn before(record: &Record) -> Checkpoint {
 
 fn after(record: &Record) -> Checkpoint {
     let mut sub_sequence_number = None;
-    anabranch_client::visit_aggregate(&record.data, HashKeyRange::FULL, |part, _| sub_sequence_number = Some(part));
+    anabranch_client::visit_aggregate(&record.data, |part, _| sub_sequence_number = Some(part));
     Checkpoint { sequence_number: record.sequence_number, sub_sequence_number }
 }
