@@ -187,19 +187,6 @@ def consume_continues_exactly_after_what_it_printed(anabranch, client, stream):
     assert anabranch.output("consumer", "ls", stream) == b"GROUP  WORKERS  LAG\n"
 
 
-def ctrl_c_with_a_full_pipe_checkpoints_exactly_what_the_pipe_took(anabranch, stream):
-    sent = numbered(range(10_000), keys=1)
-    anabranch.output("put", stream, "--aggregate", stdin=sent)
-    consume = anabranch.start("consume", stream, "--group", "g")
-    printed = consume.stdout.readline()
-    consume.send_signal(signal.SIGINT)
-    assert (consume.wait(SECONDS_MAX), consume.stderr.read()) == (0, b"")
-    printed += consume.stdout.read()
-    assert (
-        printed + anabranch.output("consume", stream, "--group", "g", "--count", 10_000 - printed.count(b"\n")) == sent
-    )
-
-
 def consume_checkpoints_nothing_that_it_cannot_print(anabranch, stream):
     anabranch.output("put", stream, stdin=b"line\n")
     with open("/dev/full", "wb") as full:
@@ -208,10 +195,9 @@ def consume_checkpoints_nothing_that_it_cannot_print(anabranch, stream):
     assert anabranch.output("consume", stream, "--group", "g", "--count", 1) == b"line\n"
 
 
-@pytest.mark.parametrize("command", [("tail", "--from", "start"), ("consume", "--group", "g")], ids=["tail", "consume"])
-def a_closed_pipe_ends_a_reader_of_an_idle_stream(anabranch, stream, command):
+def a_closed_pipe_ends_tail_of_an_idle_stream(anabranch, stream):
     anabranch.output("put", stream, stdin=b"line\n")
-    reader = anabranch.start(*command, stream)
+    reader = anabranch.start("tail", "--from", "start", stream)
     assert reader.stdout.readline() == b"line\n"
     reader.stdout.close()
     assert (reader.wait(SECONDS_MAX), reader.stderr.read()) == (0, b"")

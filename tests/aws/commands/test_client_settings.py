@@ -96,10 +96,12 @@ def only_the_profile_option_selects_a_profile(command, tmp_path):
 
 
 @pytest.mark.parametrize("command", [("stream", "ls"), ("node", "ls")], ids=["data", "admin"])
-def the_endpoint_of_aws_tools_gets_a_warning_only_if_the_default_is_used(command, node):
+def the_endpoint_of_aws_tools_fails_a_command_only_if_the_default_would_be_used(command, node):
     aws = {"AWS_ENDPOINT_URL_KINESIS": node.api}
-    # The invalid region ends the command before it connects to the default port, which is not ours.
+    # Without the check, the invalid region would end the command before it connects to a port that is not ours.
     invalid = {"AWS_REGION": "?", "AWS_ACCESS_KEY_ID": "a", "AWS_SECRET_ACCESS_KEY": "b"}
-    error = Commands("", **aws, **invalid).run(*command).stderr.decode()
-    assert f"ignores AWS_ENDPOINT_URL_KINESIS={node.api}" in error and "is not a region" in error
+    error = Commands("", **aws, **invalid).error(*command, code=2)
+    assert f"AWS_ENDPOINT_URL_KINESIS is {node.api}, but this command would use http://127.0.0.1:4567" in error
+    aws = {"AWS_ENDPOINT_URL_KINESIS": "http://other.invalid"}
+    assert Commands("", **aws).run(*command, "--endpoint", node.api).stderr == b""
     assert Commands(node.api, **aws).run(*command).stderr == b""

@@ -20,21 +20,28 @@ def _zip():
     return file.getvalue()
 
 
-def put_warns_once_of_an_input_that_it_cuts_into_fragments(node, stream):
+def put_stores_nothing_of_an_input_that_it_would_cut_into_fragments(node, stream, tmp_path):
+    commands = Commands(node.api)
     inputs = {
         "xzcat": lzma.compress(LINES),
         "bzcat": bz2.compress(LINES),
         "unzip -p": _zip(),
         "tar -xOf": tarfile.TarInfo("events").tobuf(),
+        "--input file": b"ORC\n\x0b\n\x03\x00\x00",
         "jq -c '.[]'": json.dumps(EVENTS, indent=2).replace("\n", " \r\n").encode("utf-8-sig"),
         "jq -c . ": json.dumps(EVENTS[0], indent=2).encode("utf-16"),
     }
+    (tmp_path / "good").write_bytes(LINES)
     for remedy, data in inputs.items():
-        done = Commands(node.api).run("put", stream, stdin=data)
-        warning, _summary = done.stderr.decode().splitlines()
-        assert done.returncode == 0 and remedy in warning
-    for data in (LINES, b"PK is a key\n", b"[INFO] started\n", b"[1, 2]\n[3]\n"):
-        assert b"WARNING" not in Commands(node.api).run("put", stream, stdin=data).stderr
+        (tmp_path / "bad").write_bytes(data)
+        assert remedy in commands.error("put", stream, stdin=data)
+        assert remedy in commands.error("put", stream, tmp_path / "good", tmp_path / "bad")
+    assert commands.output("tail", stream, "--exit-at-end") == b""
+
+    for data in (LINES, b"PK is a key\n", b"[INFO] started\n", b"[1, 2]\n[3]\n", b"\x1b[32m8=FIX\x01\xe9\x1f\n"):
+        assert "WARNING" not in commands.error("put", stream, stdin=data, code=0)
+    late = commands.error("put", stream, stdin=b"x" * 4096 + b"\n\0\n\0\n", code=0)
+    assert late.count("WARNING") == 1 and "line 2" in late and "put 3 records" in late
 
 
 def put_warns_once_of_dropped_fields_but_not_of_those_that_tail_prints(node, stream):

@@ -58,26 +58,29 @@ def one_word_selects_the_endpoint_the_region_and_the_authority_in_each_kind_of_c
     assert "delete copy.mirror" in commands.error("import", "out", "--target-stream=copy")
 
 
-def options_and_variables_win_and_a_variable_is_named(server, configured, node, stream):
-    by_option = configured(_selecting(server)).run("stream", "ls", PROFILE, "--endpoint-url", node.api)
-    by_variable = configured(_selecting(server), node.api).run("stream", "ls", PROFILE)
-    assert stream.encode() in by_option.stdout and stream.encode() in by_variable.stdout
-    assert not by_option.stderr and server.tls.encode() in by_variable.stderr
+def options_win_and_a_variable_for_another_cluster_fails_the_command(server, configured, node, stream):
+    commands = configured(_selecting(server), node.api)
+    by_option = commands.run("stream", "ls", PROFILE, "--endpoint-url", node.api)
+    assert stream.encode() in by_option.stdout and not by_option.stderr
+    for words in [("stream", "delete", stream), ("health",)]:
+        error = commands.error(*words, PROFILE, code=2)
+        assert server.tls in error and node.api in error
+    assert stream.encode() in commands.output("stream", "ls")
     assert "the region eu-west-3" in configured(_selecting(server), AWS_REGION="eu-west-3").error("tail", "a", PROFILE)
     other_bundle = configured(_selecting(server), AWS_CA_BUNDLE=str(server.folder / "first.crt"))
     assert "AWS_CA_BUNDLE overrides" in other_bundle.error("stream", "ls", PROFILE, code=0)
 
 
-def without_our_key_only_the_bundle_applies_and_an_ignored_endpoint_is_named(server, configured, tmp_path):
+def without_our_key_only_the_bundle_applies_and_an_endpoint_for_aws_prevents_the_default(server, configured, tmp_path):
     settings = _selecting(server).replace("Anabranch_Endpoint", "endpoint_url")
     assert "the region us-east-1" in configured(settings, server.tls).error("stream", "ls", PROFILE)
     assert b"orders" in configured(settings, server.tls, AWS_REGION=REGION).output("stream", "ls", PROFILE)
 
-    # The invalid region ends this command before it connects to the default endpoint, which is not the test's.
+    # Without the check, the invalid region would end this command before it connects to a port that is not ours.
     commands = configured(settings, AWS_REGION="no region")
     for words in [("stream", "delete", "orders"), ("health",)]:
-        assert commands.run(*words, PROFILE).stderr.decode().count(f"ignores endpoint_url = {server.tls}") == 1
-    assert server.tls.encode() in configured(settings).run("agent", "--check", _agent_file(tmp_path), PROFILE).stderr
+        assert f"names {server.tls}, but this command would use" in commands.error(*words, PROFILE, code=2)
+    assert server.tls.encode() in configured(settings).run("agent", "--check", _agent_file(tmp_path), PROFILE).stdout
 
 
 @pytest.mark.parametrize(
@@ -97,8 +100,8 @@ def a_mistyped_endpoint_does_not_select_the_default_in_silence(server, configure
 
 
 def only_a_doubtful_endpoint_of_our_own_fails_a_command(server, configured):
-    broken = "ca_bundle = absent\nstray line\nendpoint_url = a\ns3 =\n  endpoint_url = b\n[unclosed"
-    commands = configured(broken, server.tls, AWS_REGION=REGION, SSL_CERT_FILE=str(server.bundle))
+    broken = "ca_bundle = absent\nstray line\nendpoint_url = URL\ns3 =\n  endpoint_url = b\n[unclosed"
+    commands = configured(broken.replace("URL", server.tls), server.tls, AWS_REGION=REGION, SSL_CERT_FILE=str(server.bundle))
     assert b"orders" in commands.output("stream", "ls", PROFILE)
     twice = configured(f"{_selecting(server)}\nanabranch_endpoint = {server.api}")
     assert "anabranch_endpoint a second value" in twice.error("stream", "ls", PROFILE, code=2)

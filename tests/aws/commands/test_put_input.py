@@ -1,10 +1,13 @@
 """`put` with JSON lines and whole files, and on a throttled stream."""
 
+import json
 import signal
+from collections import defaultdict
 
 import pytest
 import reading
-from data_commands import SECONDS_MAX, Commands
+from data_commands import SECONDS_MAX, Commands, numbered
+from mirroring import aggregate
 
 RECORD_BYTES_MAX = 2**20
 
@@ -66,6 +69,22 @@ def each_file_is_one_record_byte_for_byte(anabranch, client, stream, tmp_path):
         file.write_bytes(content)
     assert f"{files[-1]}: the data exceeds" in anabranch.error("put", stream, *files, "--input", "file", "--key", "k")
     assert _stored(client, stream) == [("k", content) for content in contents]
+
+
+def an_input_that_is_an_aggregate_is_stored_as_its_parts(anabranch, client, stream):
+    anabranch.output("put", stream, "--input=file", stdin=aggregate("k", [b"a", b"b"])["Data"])
+    assert _stored(client, stream) == [("k", b"a"), ("k", b"b")]
+
+
+@pytest.mark.parametrize("options", [[], ["--aggregate"]], ids=["plain", "aggregated"])
+def each_shard_has_the_order_of_the_input_whatever_the_keys(start_node, options):
+    anabranch = Commands(start_node("--no-limits", "--stream=s:3").api)
+    anabranch.output("put", "s", "--key-field=k", *options, stdin=numbered(range(12_000), keys=500))
+    shards = defaultdict(list)
+    for record in anabranch.records("s", 12_000):
+        shards[record["shard_id"]].append(json.loads(record["data"])["n"])
+    assert len(shards) == 3
+    assert all(numbers == sorted(numbers) for numbers in shards.values())
 
 
 def if_not_exists_leaves_an_existing_stream_unchanged(anabranch, new_name):

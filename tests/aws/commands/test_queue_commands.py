@@ -87,7 +87,7 @@ def only_printed_records_are_acknowledged_and_aggregates_are_unpacked(run):
     worker.send_signal(signal.SIGINT)
     assert worker.wait(SECONDS_MAX) == 0 and _counts(run) == (0, 0, 0)
     assert run.output("queue", "receive", "jobs", "--wait", 1) == b""
-    run.output("put", "orders", stdin=b"\x00\xff")
+    run.output("put", "orders", "--input=file", stdin=b"\x00\xff")
     repeated = _receive(run, 100, "--visibility-timeout", 0)
     assert [(record["receive_count"], record["data_base64"]) for record in repeated] == [(1, "AP8="), (2, "AP8=")]
 

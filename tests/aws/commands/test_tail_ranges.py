@@ -52,20 +52,14 @@ def a_date_is_read_in_utc(anabranch, stream):
     assert done.stdout == b"a\n" and done.stderr.count(b"midnight in UTC") == 1
 
 
-def a_capital_m_means_months_and_zero_means_now_with_a_note(anabranch, stream):
-    anabranch.output("put", stream, stdin=b"a\n")
-    anabranch.output("consume", stream, "--group", "g", "--count", 1)
-    for words, printed, note in [
-        (["tail", stream, "--exit-at-end", "--from", "1M"], b"a\n", b"read as months"),
-        (["tail", stream, "--exit-at-end", "--from", "0"], b"", b"means now"),
-        (["tail", stream, "--until", "0"], b"a\n", b"means now"),
-        (["consume", stream, "--group", "new", "--count", 1, "--from", "1M"], b"a\n", b"read as months"),
-    ]:
-        done = anabranch.run(*words)
-        assert (done.returncode, done.stdout, done.stderr.count(note)) == (0, printed, 1), words
-    reset = anabranch.run("consumer", "reset", stream, "g", "--from", "1M")
-    assert (reset.returncode, reset.stderr.count(b"read as months")) == (0, 1)
-    assert anabranch.output("consume", stream, "--group", "g", "--count", 1) == b"a\n"
+def a_capital_m_and_a_bare_zero_are_rejected_and_an_ignored_start_is_named(anabranch, stream):
+    anabranch.output("put", stream, stdin=b"a\nb\n")
+    for words in (["tail", stream], ["consume", stream, "--group=g"], ["consumer", "reset", stream, "g"]):
+        assert "write start" in anabranch.error(*words, "--from", "0", code=2)
+        assert "minutes or months" in anabranch.error(*words, "--from", "1M", code=2)
+    consume = ["consume", stream, "--group=g", "--count=1", "--from=1month"]
+    assert anabranch.error(*consume, code=0) == ""
+    assert "--from is ignored" in anabranch.error(*consume, code=0)
 
 
 def shard_selects_shards_without_their_children(anabranch, new_name):

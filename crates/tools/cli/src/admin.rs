@@ -111,7 +111,7 @@ impl ClientArgs {
         }
         let site = self.profile.site()?;
         let given = self.endpoint.iter().flat_map(|urls| urls.0.clone()).collect();
-        let urls = or_default_endpoint(given, &site).join(",").parse()?;
+        let urls = or_default_endpoint(given, &site)?.join(",").parse()?;
         Ok(self.target.get_or_init(|| Box::new((urls, site))))
     }
 

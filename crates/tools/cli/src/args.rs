@@ -1,6 +1,5 @@
 //! The options and values that several commands share.
 
-use crate::output::note;
 use crate::profile::{Profile, Site};
 use anabranch_client::{Client, ClientConfig};
 use anabranch_runtime::{DeferredSpan, TASK_SPAN_TARGET};
@@ -33,7 +32,7 @@ impl Connection {
 
     pub fn config(self) -> anyhow::Result<ClientConfig> {
         let site = self.profile.site()?;
-        let urls = or_default_endpoint(self.endpoint, &site);
+        let urls = or_default_endpoint(self.endpoint, &site)?;
         let mut config = ClientConfig::from_env(urls.iter().map(|url| url.trim()).filter(|url| !url.is_empty()))?;
         config.ca_file = self.ca_file.filter(|path| !path.is_empty()).map(Into::into).or(config.ca_file);
         config.credentials = self.profile.credentials()?;
@@ -50,38 +49,76 @@ pub(crate) async fn connect(config: ClientConfig) -> anyhow::Result<Client> {
     Ok(client)
 }
 
-/// Returns `urls`, or else the profile's, or else the default. It warns if AWS's tools use another endpoint than that.
-pub(crate) fn or_default_endpoint(urls: Vec<String>, site: &Site) -> Vec<String> {
-    if let Some(chosen) = site.endpoint_unless(Some(&urls.join(","))) {
-        return chosen.split(',').map(str::to_owned).collect();
+/// A profile or a variable names one cluster, and the command would use another.
+#[derive(Debug, thiserror::Error)]
+#[error("{named}, but this command would use {used}; {remedy}")]
+pub(crate) struct OtherCluster {
+    pub named: String,
+    pub used: String,
+    pub remedy: &'static str,
+}
+
+/// Returns `urls`, or else the profile's, or else the default.
+pub(crate) fn or_default_endpoint(urls: Vec<String>, site: &Site) -> Result<Vec<String>, OtherCluster> {
+    if let Some(chosen) = site.endpoint_unless(Some(&urls.join(",")))? {
+        return Ok(chosen.split(',').map(str::to_owned).collect());
     }
     // A blank value is an error, and must not select the local node.
     if !urls.is_empty() {
-        return urls;
+        return Ok(urls);
     }
 
-    site.warn_of_default(DEFAULT_ENDPOINT);
-    if let Some(warning) = ignored_endpoint(&[DEFAULT_ENDPOINT], |name| std::env::var(name).ok()) {
-        note(&format!("WARNING: {warning}"));
+    let default = vec![DEFAULT_ENDPOINT.to_owned()];
+    if let Some(conflict) = other_cluster(site, &default) {
+        return Err(conflict);
     }
-    vec![DEFAULT_ENDPOINT.to_owned()]
+    site.warn_of_default(DEFAULT_ENDPOINT);
+    Ok(default)
 }
 
-/// A warning if the variables of AWS's tools name an endpoint that is not among `used`.
-pub(crate) fn ignored_endpoint(used: &[&str], variable: impl Fn(&str) -> Option<String>) -> Option<String> {
+/// For a command whose endpoints come from its configuration file, which is a choice like `--endpoint`.
+pub(crate) fn warning_of_other_cluster(site: &Site, used: &[String]) -> Option<String> {
+    other_cluster(site, used).map(|OtherCluster { named, used, .. }| format!("{named}, but this command uses {used}"))
+}
+
+fn other_cluster(site: &Site, used: &[String]) -> Option<OtherCluster> {
+    let used = used.join(",");
+    site.other_than(&used).or_else(|| other_aws_endpoint(&used, variable))
+}
+
+/// Whether the variables of AWS's tools name an endpoint that is not among `used`.
+fn other_aws_endpoint(used: &str, variable: impl Fn(&str) -> Option<String>) -> Option<OtherCluster> {
+    if variable("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+        return None;
+    }
     let set = |name| Some((name, variable(name).filter(|url| !url.trim().is_empty())?));
     let (name, url) = AWS_ENDPOINT_VARIABLES.into_iter().find_map(set)?;
-    used.iter().all(|used| !is_same_endpoint(used, &url)).then(|| {
-        format!(
-            "this command uses {} and ignores {name}={url}; choose a node with --endpoint or ANABRANCH_ENDPOINT",
-            used.join(",")
-        )
+    (!overlap(used, &url)).then(|| OtherCluster {
+        named: format!("{name} is {url}"),
+        used: used.to_owned(),
+        remedy: "choose the cluster with --endpoint or ANABRANCH_ENDPOINT",
     })
 }
 
-pub(crate) fn is_same_endpoint(one: &str, other: &str) -> bool {
-    let plain =
-        |url: &str| url.trim().trim_end_matches('/').to_ascii_lowercase().replace("//localhost:", "//127.0.0.1:");
+/// Whether `--endpoint` is on the command line. The parser does not show where a value is from.
+pub(crate) fn has_endpoint_option() -> bool {
+    let is_option = |word: &str| matches!(word.split('=').next(), Some("--endpoint" | "--endpoint-url"));
+    std::env::args_os().any(|word| word.to_str().is_some_and(is_option))
+}
+
+/// Whether two lists of URLs, separated by commas, share an endpoint.
+pub(crate) fn overlap(urls: &str, others: &str) -> bool {
+    urls.split(',').any(|url| others.split(',').any(|other| is_same_endpoint(url, other)))
+}
+
+fn is_same_endpoint(one: &str, other: &str) -> bool {
+    let plain = |url: &str| {
+        url.trim()
+            .trim_end_matches('/')
+            .to_ascii_lowercase()
+            .replace("//localhost:", "//127.0.0.1:")
+            .replace("//[::1]:", "//127.0.0.1:")
+    };
     plain(one) == plain(other)
 }
 
@@ -143,15 +180,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_an_aws_endpoint_that_differs_from_the_default_gets_a_warning() {
+    fn only_an_aws_endpoint_that_differs_from_the_default_is_another_cluster() {
         let warning = |kinesis: &str, all: &str| {
-            ignored_endpoint(&[DEFAULT_ENDPOINT], |name| {
-                Some(if name.ends_with("KINESIS") { kinesis } else { all }.to_owned())
-            })
+            let variable = |name: &str| Some(if name.ends_with("KINESIS") { kinesis } else { all }.to_owned());
+            other_aws_endpoint(DEFAULT_ENDPOINT, variable).map(|conflict| conflict.to_string())
         };
         assert_eq!(warning("", ""), None);
         assert_eq!(warning("http://localhost:4567/", "http://s3:9000"), None);
-        assert!(warning("http://a:1", "").is_some_and(|text| text.contains("AWS_ENDPOINT_URL_KINESIS=http://a:1")));
-        assert!(warning("", "http://a:1").is_some_and(|text| text.contains("AWS_ENDPOINT_URL=http://a:1")));
+        assert!(warning("http://a:1", "").is_some_and(|text| text.contains("AWS_ENDPOINT_URL_KINESIS is http://a:1")));
+        assert!(warning("", "http://a:1").is_some_and(|text| text.contains("AWS_ENDPOINT_URL is http://a:1")));
     }
 }

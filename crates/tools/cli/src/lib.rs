@@ -9,6 +9,7 @@ mod args;
 mod attachment;
 mod bench;
 mod channel;
+mod consume;
 mod consumer;
 mod hints;
 mod lines;
@@ -20,10 +21,10 @@ mod process;
 mod profile;
 mod put;
 mod queue;
-mod read;
 mod rights;
 mod service;
 mod stream;
+mod tail;
 mod temporary;
 mod tier;
 mod times;
@@ -42,6 +43,8 @@ use tokio_util::sync::CancellationToken;
 
 const FAILED: u8 = 1;
 const WRONG_USAGE: u8 = 2;
+/// The exit code of a `bench` that has found a violation.
+const VIOLATED: u8 = 3;
 /// The exit code after a signal that left work undone.
 const INTERRUPTED: u8 = 130;
 
@@ -69,9 +72,9 @@ pub enum DataCommand {
     #[command(alias = "produce")]
     Put(put::PutArgs),
     /// Print the records of all shards as they arrive.
-    Tail(read::TailArgs),
+    Tail(tail::TailArgs),
     /// Print records as a worker of a consumer group, and checkpoint them.
-    Consume(read::ConsumeArgs),
+    Consume(consume::ConsumeArgs),
     /// List, describe, reset or delete consumer groups.
     Consumer(consumer::ConsumerArgs),
     /// Manage queues, receive and acknowledge their records, and handle dead letters.
@@ -88,7 +91,7 @@ pub enum DataCommand {
 #[error("{message}")]
 pub struct Failure {
     message: String,
-    /// 1 for a failure, 2 for an invalid setting, and 130 after an interruption.
+    /// 1 for a failure, 2 for an invalid setting, 3 for a violation in `bench`, and 130 after an interruption.
     pub exit_code: u8,
 }
 
@@ -111,6 +114,7 @@ pub fn run(command: Command) -> Result<(), Failure> {
         let is_invalid = error.is::<anabranch_agent::ConfigError>()
             || error.is::<anabranch_multilang::ConfigError>()
             || error.is::<profile::InvalidProfile>()
+            || error.is::<args::OtherCluster>()
             || error.is::<admin::InvalidStore>();
         let failed = if error.is::<Interrupted>() { INTERRUPTED } else { FAILED };
         Failure { message: format!("{error:#}"), exit_code: if is_invalid { WRONG_USAGE } else { failed } }
@@ -132,8 +136,8 @@ async fn run_data(command: DataCommand) -> anyhow::Result<()> {
     match command {
         DataCommand::Stream(args) => stream::run(args).boxed_local().await,
         DataCommand::Put(args) => put::run(args).boxed_local().await,
-        DataCommand::Tail(args) => read::tail(args).boxed_local().await,
-        DataCommand::Consume(args) => read::consume(args).boxed_local().await,
+        DataCommand::Tail(args) => tail::run(args).boxed_local().await,
+        DataCommand::Consume(args) => consume::run(args).boxed_local().await,
         DataCommand::Consumer(args) => consumer::run(args).boxed_local().await,
         DataCommand::Queue(args) => queue::run(args).boxed_local().await,
         DataCommand::Channel(args) => channel::run(args).boxed_local().await,
@@ -148,6 +152,8 @@ fn explain(error: &anyhow::Error) -> Failure {
     let exit_code = match cause.map(Error::kind) {
         Some(ErrorKind::Config) => WRONG_USAGE,
         _ if error.is::<profile::InvalidProfile>() || error.is::<mirror::NoEndpoint>() => WRONG_USAGE,
+        _ if error.is::<bench::Violations>() => VIOLATED,
+        _ if error.is::<args::OtherCluster>() => WRONG_USAGE,
         _ if error.is::<Interrupted>() => INTERRUPTED,
         _ => FAILED,
     };

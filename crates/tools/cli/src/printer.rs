@@ -1,25 +1,25 @@
 //! Prints records, and knows exactly which ones standard output has accepted.
 
+mod uptake;
+
+pub(crate) use uptake::{Ending, Output};
+
 use crate::output::{escape, escape_json, timestamp};
 use anabranch_client::{Batch, Record};
 use clap::{Args, ValueEnum, value_parser};
 use futures::FutureExt;
-use futures::future::{BoxFuture, pending};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde::Serialize;
 use std::fs::File;
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, IsTerminal};
 use std::os::fd::AsFd;
-use std::os::unix::fs::FileTypeExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::io::Interest;
 use tokio::net::unix::pipe;
-use tokio_util::sync::CancellationToken;
+use uptake::ATOMIC_WRITE_BYTES;
 
-/// A pipe accepts a write of this size entirely or not at all. Source: pipe(7).
-const ATOMIC_WRITE_BYTES: usize = 4_096;
 /// How long a stop waits for a blocked write.
 const WRITE_GRACE: Duration = Duration::from_secs(1);
 /// How often a full output checks whether its lines are still wanted.
@@ -29,7 +29,7 @@ const FULL_OUTPUT_CHECK: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
 pub(crate) struct PrintArgs {
     /// Exit after this many records [default: run until interrupted].
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
-    count: Option<u64>,
+    pub count: Option<u64>,
     /// Output format.
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t = Format::Data)]
     output: Format,
@@ -62,43 +62,44 @@ struct JsonLine<'a, T> {
     data_base64: Option<String>,
 }
 
-/// Standard output, without a buffer.
 pub(crate) struct Printer {
-    stdout: Arc<File>,
+    output: Arc<Output>,
     is_terminal: bool,
     format: Format,
     remaining: u64,
-    /// Cancelled when the count is reached or the output fails.
-    stop: CancellationToken,
+    /// It stops when the count is reached or the output fails.
+    ending: Ending,
     error: Option<io::Error>,
 }
 
 impl Printer {
-    pub fn new(args: &PrintArgs, stop: &CancellationToken) -> io::Result<Self> {
-        Ok(Printer { remaining: args.count.unwrap_or(u64::MAX), ..Self::unlimited(args.output, stop)? })
+    pub fn new(args: &PrintArgs, ending: &Ending) -> io::Result<Self> {
+        Ok(Printer { remaining: args.count.unwrap_or(u64::MAX), ..Self::unlimited(args.output, ending)? })
     }
 
-    pub fn unlimited(format: Format, stop: &CancellationToken) -> io::Result<Self> {
-        let stdout = Arc::new(File::from(io::stdout().as_fd().try_clone_to_owned()?));
-        if stdout.metadata()?.file_type().is_fifo() {
+    pub fn unlimited(format: Format, ending: &Ending) -> io::Result<Self> {
+        let output = Arc::new(Output::new(File::from(io::stdout().as_fd().try_clone_to_owned()?), ending)?);
+        if output.is_pipe {
             // Otherwise `| head` on an idle stream would wait for the next record. The pipe stays in blocking mode.
-            let pipe = pipe::Sender::from_file_unchecked(stdout.try_clone()?)?;
-            let stop = stop.clone();
+            let pipe = pipe::Sender::from_file_unchecked(output.file.try_clone()?)?;
+            let stop = ending.stop.clone();
             tokio::spawn(async move {
                 drop(pipe.ready(Interest::ERROR).await);
                 stop.cancel();
             });
         }
-        let is_terminal = stdout.is_terminal();
-        Ok(Printer { stdout, is_terminal, format, remaining: u64::MAX, stop: stop.clone(), error: None })
+        let is_terminal = output.file.is_terminal();
+        Ok(Printer { output, is_terminal, format, remaining: u64::MAX, ending: ending.clone(), error: None })
     }
 
-    /// Returns the last record that was printed completely. It starts no line after a stop, or once `end` is complete.
-    pub async fn print<'a>(
-        &mut self,
-        batch: &'a Batch,
-        end: impl Future<Output = ()> + Send + 'static,
-    ) -> Option<&'a Record> {
+    /// For a command that checkpoints or acknowledges what it has printed. Call it once.
+    pub fn watch_output(&self) -> Arc<Output> {
+        self.output.watch();
+        Arc::clone(&self.output)
+    }
+
+    /// The line of each record, up to the count.
+    pub fn lines<'a>(&self, batch: &'a Batch) -> Vec<Vec<u8>> {
         let records = batch.records.iter().take(self.remaining.try_into().unwrap_or(usize::MAX));
         let fields = |record: &'a Record| JsonRecord {
             shard_id: &batch.shard_id,
@@ -107,37 +108,34 @@ impl Printer {
             partition_key: &record.partition_key,
             arrival: timestamp(record.arrival),
         };
-        let lines = records.map(|record| self.line(&record.data, || fields(record))).collect();
-        let printed = self.print_until(lines, end.boxed()).await;
-        batch.records[..printed].last()
+        records.map(|record| self.line(&record.data, || fields(record))).collect()
     }
 
-    /// Returns how many of `lines` were printed completely.
-    pub async fn print_lines(&mut self, lines: Vec<Vec<u8>>) -> usize {
-        self.print_until(lines, pending().boxed()).await
-    }
-
-    async fn print_until(&mut self, lines: Vec<Vec<u8>>, mut end: BoxFuture<'static, ()>) -> usize {
-        let stdout = Arc::clone(&self.stdout);
-        let stop = self.stop.clone();
+    /// Returns how many of `lines` were printed completely. It starts no line after a stop, or once `end` is complete.
+    pub async fn print(&mut self, lines: Vec<Vec<u8>>, end: impl Future<Output = ()> + Send + 'static) -> usize {
+        let mut end = end.boxed();
+        let output = Arc::clone(&self.output);
+        let stop = self.ending.stop.clone();
         let printed = Arc::new(AtomicUsize::new(0));
         let progress = Arc::clone(&printed);
         let has_ended = move || stop.is_cancelled() || end.as_mut().now_or_never().is_some();
-        let writing = tokio::task::spawn_blocking(move || write(&stdout, &lines, has_ended, &progress));
+        let writing = tokio::task::spawn_blocking(move || write(&output, &lines, has_ended, &progress));
         let result = tokio::select! {
             result = writing => result.unwrap_or_else(|error| Err(error.into())),
-            () = async { self.stop.cancelled().await; tokio::time::sleep(WRITE_GRACE).await } => Ok(()),
+            () = async { self.ending.stop.cancelled().await; tokio::time::sleep(WRITE_GRACE).await } => Ok(()),
         };
         let printed = printed.load(Ordering::Acquire);
         self.remaining -= printed as u64;
-        if self.remaining == 0 || result.is_err() {
-            self.stop.cancel();
+        if self.remaining == 0 {
+            self.ending.complete();
+        } else if result.is_err() {
+            self.ending.stop.cancel();
         }
         self.error = self.error.take().or(result.err().filter(|error| error.kind() != io::ErrorKind::BrokenPipe));
         printed
     }
 
-    /// Reports a failed write. A closed pipe is no failure.
+    /// Reports a failed write. A closed pipe fails only [`Output::check`].
     pub fn result(&mut self) -> anyhow::Result<()> {
         self.error
             .take()
@@ -172,13 +170,13 @@ fn has_space(stdout: &File) -> bool {
 
 /// Writes whole lines until the end, and counts them in `printed`.
 fn write(
-    mut stdout: &File,
+    output: &Output,
     mut lines: &[Vec<u8>],
     mut has_ended: impl FnMut() -> bool,
     printed: &AtomicUsize,
 ) -> io::Result<()> {
     while !lines.is_empty() {
-        let is_writable = has_space(stdout);
+        let is_writable = has_space(&output.file);
         if has_ended() {
             break;
         }
@@ -191,7 +189,7 @@ fn write(
             bytes <= ATOMIC_WRITE_BYTES
         });
         let (chunk, rest) = lines.split_at(fitting.count().max(1));
-        stdout.write_all(&chunk.concat())?;
+        output.write(&chunk.concat())?;
         printed.fetch_add(chunk.len(), Ordering::Release);
         lines = rest;
     }

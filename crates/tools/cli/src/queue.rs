@@ -2,14 +2,14 @@
 
 mod dead;
 mod describe;
+mod held;
 mod receive;
 mod settle;
-mod visibility;
 
 use crate::Connection;
 use crate::args::Listing;
 use crate::attachment::{self, Identity, ListArgs};
-use crate::output::{counted, print};
+use crate::output::{counted, note, print};
 use crate::times::{self, FROM, StartArg, start};
 use crate::values::seconds;
 use anabranch_client::proto::{
@@ -92,9 +92,9 @@ struct CreateArgs {
     /// Name or ARN of the stream.
     #[arg(long)]
     stream: String,
-    /// Where the queue starts, as for `tail`.
-    #[arg(long, value_name = FROM, value_parser = start, default_value = "now")]
-    from: StartArg,
+    /// Where the queue starts, as for `tail` [default: now].
+    #[arg(long, value_name = FROM, value_parser = start)]
+    from: Option<StartArg>,
     #[command(flatten)]
     attributes: Attributes,
     #[command(flatten)]
@@ -147,7 +147,11 @@ pub(crate) async fn run(args: QueueArgs) -> anyhow::Result<()> {
 }
 
 async fn create(client: &Client, args: CreateArgs) -> anyhow::Result<()> {
-    let (position, time) = match args.from.at(times::now(client, &args.stream).await?)? {
+    let start = match &args.from {
+        Some(from) => from.at(times::now(client, &args.stream).await?)?,
+        None => Start::Latest,
+    };
+    let (position, time) = match start {
         Start::Oldest => (QueuePosition::TrimHorizon, None),
         Start::Latest => (QueuePosition::Latest, None),
         Start::At(time) => (QueuePosition::AtTimestamp, Some(time)),
@@ -161,5 +165,9 @@ async fn create(client: &Client, args: CreateArgs) -> anyhow::Result<()> {
         ..Default::default()
     };
     let created = client.call_once(request, |c, it| async move { c.queues().create_queue(it).await }).await?;
-    Identity::of_queue(&created.queue.unwrap_or_default()).print_created(AttachmentKind::Queue, args.listing)
+    Identity::of_queue(&created.queue.unwrap_or_default()).print_created(AttachmentKind::Queue, args.listing)?;
+    if args.from.is_none() {
+        note("note: the queue gets only the records that are put from now on; --from start includes the stored ones");
+    }
+    Ok(())
 }

@@ -247,7 +247,7 @@ pub(crate) fn range(shard: &Shard) -> anyhow::Result<(u128, u128)> {
 }
 
 /// The first hash key of a shard's upper half.
-pub(crate) fn middle(shard: &Shard) -> anyhow::Result<u128> {
+fn middle(shard: &Shard) -> anyhow::Result<u128> {
     range(shard).map(|(start, end)| start + (end - start).div_ceil(2))
 }
 

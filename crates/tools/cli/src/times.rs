@@ -47,15 +47,6 @@ pub(crate) fn until(text: &str) -> Result<UntilArg, String> {
     Ok(until)
 }
 
-/// Like [`until`], but it rejects the forms that are easily misread, because a trim cannot be undone.
-pub(crate) fn before(text: &str) -> Result<UntilArg, String> {
-    match text.trim() {
-        "0" => Err("0 is ambiguous; write now to remove all records, or an age with its unit such as 15m".to_owned()),
-        text if has_capital_m(text) => Err("M is ambiguous; write m for minutes, or month".to_owned()),
-        text => until(text),
-    }
-}
-
 /// The time from which `now` and ages count. Arrival times are the server's, and our clock may differ by minutes.
 pub(crate) async fn now(client: &Client, stream: &str) -> anyhow::Result<SystemTime> {
     match client.server_time(stream).await {
@@ -65,22 +56,10 @@ pub(crate) async fn now(client: &Client, stream: &str) -> anyhow::Result<SystemT
     }
 }
 
-fn note_reading(text: &str) {
-    if let Some(reading) = reading(text) {
-        note(&format!("note: {reading}"));
-    }
-}
-
 /// Explains a valid value that its user may have meant differently.
-fn reading(text: &str) -> Option<String> {
-    if text == "0" {
-        Some("0 is read as an age, so it means now; for the oldest record, use --from start".to_owned())
-    } else if has_capital_m(text) && duration(text).is_some() {
-        Some(format!("the M in {text} is read as months; for minutes, write m"))
-    } else if text.len() == DATE_LENGTH && calendar(text).is_some() {
-        Some(format!("{text} is read as {text}T00:00Z, which is midnight in UTC"))
-    } else {
-        None
+fn note_reading(text: &str) {
+    if text.len() == DATE_LENGTH && calendar(text).is_some() {
+        note(&format!("note: {text} is read as {text}T00:00Z, which is midnight in UTC"));
     }
 }
 
@@ -100,18 +79,16 @@ fn time_at(text: &str, now: SystemTime) -> Option<Result<SystemTime, String>> {
     if text.eq_ignore_ascii_case("now") {
         return Some(Ok(now));
     }
+    if text == "0" {
+        return Some(Err("0 is ambiguous; write start for the oldest record, now, or an age such as 15m".to_owned()));
+    }
     let before = |age| now.checked_sub(age).unwrap_or(UNIX_EPOCH);
-    // The ages come first, because a bare 0 is one.
     let time = age(text).map(|age| age.map(before)).or_else(|| epoch(text)).or_else(|| calendar(text))?;
     Some(time.map(|time| time.max(UNIX_EPOCH)))
 }
 
-/// `M` means months in the strict form. Among other capitals, as in `1H30M`, it could also mean minutes.
 fn age(text: &str) -> Option<Result<Duration, String>> {
-    if let Some(age) = duration(text) {
-        return Some(Ok(age));
-    }
-    let age = duration(text.to_ascii_lowercase().trim_end_matches(" ago"))?;
+    let age = duration(text).or_else(|| duration(text.to_ascii_lowercase().trim_end_matches(" ago")))?;
     Some(match has_capital_m(text) {
         true => Err("M can mean minutes or months here; write m for minutes, or month".to_owned()),
         false => Ok(age),
@@ -192,7 +169,7 @@ mod tests {
         }
     }
 
-    /// Add the new forms of each release. Never change a row.
+    /// Add the new forms of each release. Change a row only for a required action.
     #[test]
     fn every_released_value_keeps_its_meaning() {
         const DAY: u64 = 86_400;
@@ -209,7 +186,6 @@ mod tests {
         }
         for (text, age_seconds) in [
             // 0.1.0
-            ("0", 0),
             ("0s", 0),
             ("2000ms", 2),
             ("2000000µs", 2),
@@ -219,10 +195,6 @@ mod tests {
             ("2h 30min", 9_000),
             ("3days", 3 * DAY),
             ("1w", 7 * DAY),
-            ("1M", MONTH),
-            ("2 M", 2 * MONTH),
-            ("1h30M", 3_600 + 30 * MONTH),
-            ("1M1m", MONTH + 60),
             ("1month", MONTH),
             ("1y", 365 * DAY + DAY / 4),
             ("2026-01-02T00:00:00Z", 3_600),
@@ -248,18 +220,10 @@ mod tests {
     }
 
     #[test]
-    fn only_a_value_that_is_easy_to_misread_gets_a_note() {
-        for (text, meaning) in [("0", "means now"), ("1M", "months"), ("1h30M", "months"), ("2026-01-02", "UTC")] {
-            assert!(reading(text).is_some_and(|note| note.contains(meaning)), "{text}: {:?}", reading(text));
-        }
-        for text in ["start", "0s", "@0", "1m", "5MIN", "1month", "2026-01-02T00:00Z", "2026-01-02 00:00 GMT"] {
-            assert_eq!(reading(text), None, "{text}");
-        }
-    }
-
-    #[test]
     fn an_error_names_the_ambiguity() {
         for (text, cause) in [
+            ("0", "write start"),
+            ("1M", "minutes or months"),
             ("1H30M", "minutes or months"),
             ("5M ago", "minutes or months"),
             ("15", "with its unit"),

@@ -1,10 +1,9 @@
 //! The cluster that a profile describes.
 //!
-//! Only `anabranch_endpoint` selects one. Scripts of earlier releases name profiles with an `endpoint_url` and a `region`
-//! that had no effect, and those scripts must keep their target.
+//! Only `anabranch_endpoint` selects one. `endpoint_url` may name a store or an emulator, so it only prevents the default.
 
 use super::{InvalidProfile, Settings, config_path, credentials_path, parse, profile_name, with_home};
-use crate::args::{is_same_endpoint, variable};
+use crate::args::{OtherCluster, has_endpoint_option, overlap, variable};
 use crate::output::note;
 use anabranch_client::ClientConfig;
 use std::fs::File;
@@ -58,41 +57,38 @@ impl Site {
     }
 
     /// The URLs that an option or a variable has `given`, or else the profile's.
-    pub fn endpoint_unless(&self, given: Option<&str>) -> Option<String> {
-        let Some(given) = given.filter(|urls| !urls.trim().is_empty()) else { return self.endpoint.clone() };
+    pub fn endpoint_unless(&self, given: Option<&str>) -> Result<Option<String>, OtherCluster> {
+        let Some(given) = given.filter(|urls| !urls.trim().is_empty()) else { return Ok(self.endpoint.clone()) };
         // The user sees an option, but may have forgotten a variable.
-        let is_variable = variable("ANABRANCH_ENDPOINT").is_some_and(|urls| overlap(&urls, given));
-        let own = self.endpoint.as_ref().or(self.endpoint_url.as_ref());
-        if let Some(own) = own.filter(|own| is_variable && !overlap(own, given)) {
-            let profile = &self.profile;
-            note(&format!(
-                "WARNING: this command uses ANABRANCH_ENDPOINT={given}, and not {own} of the profile {profile}"
-            ));
+        let is_variable =
+            !has_endpoint_option() && variable("ANABRANCH_ENDPOINT").is_some_and(|urls| overlap(&urls, given));
+        match self.other_than(given).filter(|_| is_variable) {
+            Some(conflict) => Err(OtherCluster {
+                used: format!("ANABRANCH_ENDPOINT={given}"),
+                remedy: "unset that variable, or choose the cluster with --endpoint",
+                ..conflict
+            }),
+            None => Ok(Some(given.to_owned())),
         }
-        Some(given.to_owned())
+    }
+
+    /// Whether the profile names a cluster that is not among the URLs `used`.
+    pub fn other_than(&self, used: &str) -> Option<OtherCluster> {
+        let own = self.endpoint.as_ref().or(self.endpoint_url.as_ref()).filter(|own| !overlap(own, used))?;
+        Some(OtherCluster {
+            named: format!("the profile {} names {own}", self.profile),
+            used: used.to_owned(),
+            remedy: "add anabranch_endpoint to the profile, or choose the cluster with --endpoint",
+        })
     }
 
     /// A misspelt key, section or file name looks like a profile without an endpoint, so each such profile is named.
     pub fn warn_of_default(&self, default: &str) {
         let profile = &self.profile;
-        if self.endpoint_url.is_some() {
-            self.warn_if_ignored(&[default.to_owned()]);
-        } else if !profile.is_empty() {
+        if self.endpoint_url.is_none() && !profile.is_empty() {
             note(&format!(
                 "WARNING: this command uses {default}, because the profile {profile} has no {ENDPOINT_KEY}; add that \
                  key, or pass --endpoint"
-            ));
-        }
-    }
-
-    /// For a command that falls back to the endpoints `used`.
-    pub fn warn_if_ignored(&self, used: &[String]) {
-        let used = used.join(",");
-        if let Some(url) = self.endpoint_url.as_ref().filter(|url| !overlap(url, &used)) {
-            note(&format!(
-                "WARNING: this command uses {used} and ignores endpoint_url = {url} of the profile {}; to use that \
-                 cluster, add {ENDPOINT_KEY} to the profile, or pass --endpoint",
-                self.profile
             ));
         }
     }
@@ -123,8 +119,4 @@ impl Site {
             note(&format!("WARNING: AWS_CA_BUNDLE overrides the ca_bundle of the profile {}", self.profile));
         }
     }
-}
-
-fn overlap(urls: &str, others: &str) -> bool {
-    urls.split(',').any(|url| others.split(',').any(|other| is_same_endpoint(url, other)))
 }

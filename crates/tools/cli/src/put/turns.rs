@@ -5,7 +5,7 @@
 //! a node writes a partition key under another hash key only after its earlier records.
 
 use super::pace::cost;
-use crate::stream::{middle, range};
+use crate::stream::range;
 use anabranch_client::proto::Shard;
 use anabranch_client::{Client, Producer, UserRecord};
 use std::ops::RangeInclusive;
@@ -50,7 +50,8 @@ impl Turns {
     /// After a reshard, it first flushes `producer`. Otherwise a shard's new key could overtake its old one.
     pub async fn set_keys(&mut self, record: &mut UserRecord, written: usize, producer: &Producer) {
         if self.listed.has_changed().unwrap_or(false) {
-            producer.flush().await;
+            // The receipts report the failures.
+            drop(producer.try_flush().await);
             self.windows = self.listed.borrow_and_update().clone();
         }
         self.take_turn(record, written);
@@ -97,8 +98,7 @@ fn windows_of(shards: &[Shard]) -> anyhow::Result<Windows> {
     let mut windows = Vec::new();
     for shard in shards.iter().filter(|shard| shard.ending_sequence_number.is_none()) {
         let (start, end) = range(shard)?;
-        let ordered = Producer::ordered_range(middle(shard)?);
-        windows.push(start.max(*ordered.start())..=end.min(*ordered.end()));
+        windows.push(start..=end);
     }
     anyhow::ensure!(!windows.is_empty(), "the stream has no open shard");
     Ok(windows)
@@ -111,7 +111,7 @@ mod tests {
     use std::collections::HashMap;
 
     #[test]
-    fn a_shard_has_one_partition_key_and_runs_of_hash_keys_that_keep_their_order() {
+    fn a_shard_has_one_partition_key_and_runs_of_hash_keys_inside_it() {
         let ranges = [(0, 0), (1, 1 << 100), ((1 << 100) + 1, u128::MAX)];
         let shards = ranges.map(|(start, end): (u128, u128)| Shard {
             hash_key_range: Some(HashKeyRange { start: start.to_string(), end: end.to_string() }),
@@ -127,8 +127,7 @@ mod tests {
 
         for (at, (start, end)) in ranges.into_iter().enumerate() {
             let hash_keys = &by_key[&at.to_string()];
-            let ordered = Producer::ordered_range(hash_keys[0]);
-            assert!(hash_keys.iter().all(|key| (start..=end).contains(key) && ordered.contains(key)));
+            assert!(hash_keys.iter().all(|key| (start..=end).contains(key)));
             let runs = hash_keys.chunk_by(|one, other| one == other).count();
             assert_eq!(runs, if start == end { 1 } else { 5 });
         }

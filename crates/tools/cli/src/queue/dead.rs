@@ -4,14 +4,13 @@
 use super::settle::{Outcome, settle};
 use super::{BATCH_MAX, QueueName, describe, receive};
 use crate::output::{counted, note, print, progress};
-use crate::printer::{Format, Printer};
+use crate::printer::{Ending, Format, Printer};
 use anabranch_client::Client;
 use anabranch_client::proto::{QueueRecord, ReceiveDeadLetterQueueRecordsRequest};
 use anyhow::{Context, bail, ensure};
 use clap::{Args, Subcommand};
 use std::collections::{BTreeSet, HashMap};
 use std::num::NonZeroUsize;
-use tokio_util::sync::CancellationToken;
 
 /// How long dead letters stay hidden if the command is killed.
 const HIDE_SECONDS: u32 = 120;
@@ -55,7 +54,7 @@ pub(super) struct Selection {
 struct Scan<'a> {
     client: &'a Client,
     arn: String,
-    stop: CancellationToken,
+    ending: Ending,
     /// The id of every dead letter so far, with its handle while it must be released.
     seen: HashMap<String, Option<String>>,
     /// Receipts of a known id. A restored record can die again, and a hidden one can reappear.
@@ -69,7 +68,7 @@ pub(super) async fn run(client: &Client, command: DeadCommand) -> anyhow::Result
     };
     // The count ends the pass, even while more records die.
     let total = describe::count(client, &arn).await?.dead_letters as usize;
-    let mut scan = Scan { client, arn, stop: crate::stop_on_signal()?, seen: HashMap::new(), repeats: 0 };
+    let mut scan = Scan { client, arn, ending: Ending::on_signal()?, seen: HashMap::new(), repeats: 0 };
     let result = match command {
         DeadCommand::Ls { count, output, .. } => {
             scan.list(count.map_or(total, |count| total.min(count.get())), output).await
@@ -84,7 +83,7 @@ pub(super) async fn run(client: &Client, command: DeadCommand) -> anyhow::Result
 impl Scan<'_> {
     /// Up to `limit` dead letters that the pass has not had yet. `None` at its end.
     async fn receive(&mut self, limit: usize) -> anyhow::Result<Option<Vec<QueueRecord>>> {
-        if self.stop.is_cancelled() || self.repeats > self.seen.len() {
+        if self.ending.stop.is_cancelled() || self.repeats > self.seen.len() {
             return Ok(None);
         }
         let request = ReceiveDeadLetterQueueRecordsRequest {
@@ -104,7 +103,7 @@ impl Scan<'_> {
     }
 
     async fn list(&mut self, wanted: usize, format: Format) -> anyhow::Result<()> {
-        let mut printer = Printer::unlimited(format, &self.stop)?;
+        let mut printer = Printer::unlimited(format, &self.ending)?;
         let mut done = 0;
         if wanted == 0 {
             note("the queue has no dead letters");
@@ -112,9 +111,12 @@ impl Scan<'_> {
         while done < wanted
             && let Some(records) = self.receive(wanted - done).await?
         {
-            done += receive::print(&mut printer, &records, false).await;
+            done += printer.print(receive::lines(&printer, &records, false), std::future::pending()).await;
         }
-        ensure!(done >= wanted || self.stop.is_cancelled(), "found {done} of {wanted} dead letters; {HIDDEN}");
+        if done < wanted {
+            self.ending.check_finished()?;
+        }
+        ensure!(done >= wanted || self.ending.stop.is_cancelled(), "found {done} of {wanted} dead letters; {HIDDEN}");
         printer.result()
     }
 
@@ -139,7 +141,7 @@ impl Scan<'_> {
         print(&format!("{verb} {}", counted(done as u64, "dead letter")))?;
         match missing.first() {
             _ if done >= wanted => Ok(()),
-            _ if self.stop.is_cancelled() => Err(crate::Interrupted.into()),
+            _ if self.ending.stop.is_cancelled() => Err(crate::Interrupted.into()),
             Some(id) if self.seen.len() >= total => {
                 bail!("no dead letter has the id {id}; `anabranch queue dead ls` lists them")
             }

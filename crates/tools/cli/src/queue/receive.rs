@@ -1,21 +1,23 @@
 //! `anabranch queue receive`.
 
+use super::held::{Held, Printed, visibility_seconds};
 use super::settle::{Outcome, settle};
-use super::visibility::Visibility;
 use super::{QueueName, VISIBILITY_SECONDS_MAX, describe};
 use crate::attachment::time_text;
 use crate::output::note;
-use crate::printer::{Format, Printer};
+use crate::printer::{Ending, Format, Output, Printer};
 use crate::temporary::{is_key_unavailable, pause};
 use crate::values::seconds;
 use anabranch_client::proto::{QueueRecord, ReceiveQueueRecordsRequest};
 use anabranch_client::{Client, Error, ErrorKind, unpack_aggregate};
-use anabranch_types::HashKeyRange;
 use anyhow::Context;
 use clap::{Args, value_parser};
+use futures::FutureExt;
 use serde::Serialize;
 use std::collections::HashSet;
+use std::future::pending;
 use std::time::Duration;
+use tokio::sync::mpsc;
 
 /// Small, because a slow reader of the output keeps these records from other workers.
 const RECORDS_PER_CALL: u64 = 100;
@@ -30,7 +32,7 @@ pub(super) struct ReceiveArgs {
     /// Exit when no record arrives for this long, from 1s to 20s.
     #[arg(long, value_name = "DURATION", value_parser = seconds::<1, 20>, default_value = "5s")]
     wait: u32,
-    /// Acknowledge each record once it is printed.
+    /// Acknowledge each record once the program or file behind the output has it.
     #[arg(long, alias = "acknowledge")]
     ack: bool,
     /// Wait for records until interrupted. Needs --ack, because they would all become dead letters.
@@ -55,19 +57,60 @@ struct JsonRecord<'a> {
     arrival: Option<String>,
 }
 
-pub(super) async fn run(client: &Client, args: ReceiveArgs) -> anyhow::Result<()> {
+pub(super) async fn run(client: &Client, mut args: ReceiveArgs) -> anyhow::Result<()> {
     let arn = args.queue.arn(client).await?;
-    let stop = crate::stop_on_signal()?;
+    if args.ack {
+        args.visibility_timeout = visibility_seconds(client, &arn, args.visibility_timeout).await;
+    }
+    let ending = Ending::on_signal()?;
     let format = args.output.unwrap_or(if args.ack { Format::Data } else { Format::Json });
-    let mut printer = Printer::unlimited(format, &stop)?;
+    let mut printer = Printer::unlimited(format, &ending)?;
+    if args.ack {
+        let output = printer.watch_output();
+        // With one place, receiving waits for the acknowledgements.
+        let (sender, received) = mpsc::channel(1);
+        let held = Held::new(client, &arn, &ending, args.follow, args.visibility_timeout);
+        let (printed, acknowledged) = tokio::join!(
+            print_all(client, &arn, &args, &mut printer, &ending, Some((&output, sender))).map(stopping(&ending)),
+            held.run(received, &output).map(stopping(&ending)),
+        );
+        printed.and(printer.result()).and(acknowledged)?;
+    } else {
+        print_all(client, &arn, &args, &mut printer, &ending, None).await?;
+        printer.result()?;
+    }
+
+    if !args.follow || args.count.is_some() {
+        ending.check_finished()?;
+    }
+    Ok(())
+}
+
+/// Ends the other half of the command too.
+fn stopping<T>(ending: &Ending) -> impl FnOnce(T) -> T {
+    |result| {
+        ending.stop.cancel();
+        result
+    }
+}
+
+/// With `--ack`, `held` gets the records before they are printed.
+async fn print_all(
+    client: &Client,
+    arn: &str,
+    args: &ReceiveArgs,
+    printer: &mut Printer,
+    ending: &Ending,
+    held: Option<(&Output, mpsc::Sender<Vec<Printed>>)>,
+) -> anyhow::Result<()> {
+    let stop = &ending.stop;
     let wanted = args.count.unwrap_or(if args.follow { u64::MAX } else { 1 });
     let mut received = 0_u64;
     let mut unacknowledged = HashSet::new();
     let mut last_error = None;
-    let mut visibility = Visibility::new(client, &arn, args.visibility_timeout, &stop);
-    while received < wanted && !stop.is_cancelled() {
+    while !stop.is_cancelled() {
         let request = ReceiveQueueRecordsRequest {
-            queue_arn: arn.clone(),
+            queue_arn: arn.to_owned(),
             limit: Some(RECORDS_PER_CALL.min(wanted - received) as u32),
             wait: span(args.wait),
             visibility_timeout: args.visibility_timeout.and_then(span),
@@ -80,38 +123,42 @@ pub(super) async fn run(client: &Client, args: ReceiveArgs) -> anyhow::Result<()
                     warn_of_wait(&error);
                 }
                 last_error = Some(error);
-                pause(&stop).await;
+                pause(stop).await;
                 continue;
             }
             response => response?.records,
         };
         last_error = None;
         if records.is_empty() && !args.follow {
-            stop.run_until_cancelled(check_reachable(client, &arn)).await.transpose()?;
+            stop.run_until_cancelled(check_reachable(client, arn)).await.transpose()?;
             note(&format!("no {}records arrived in {}s", if received > 0 { "more " } else { "" }, args.wait));
+            ending.complete();
             break;
         }
-        received += records.len() as u64;
+
+        let lines = lines(printer, &records, !args.ack);
         let handles: Vec<_> = records.iter().map(|record| record.receipt_handle.clone()).collect();
-        let printing = print(&mut printer, &records, !args.ack);
-        let printed = if args.ack { visibility.extend_during(&handles, printing).await } else { printing.await };
-        if args.ack {
-            let settled = settle(client, &arn, Outcome::Acknowledge, &handles[..printed]).await;
-            let continues = args.follow && received < wanted && !stop.is_cancelled();
-            match settled {
-                Err(error) if continues && error.downcast_ref::<Error>().is_some_and(Error::is_retryable) => {
-                    tracing::warn!(%error, "an acknowledgement failed, so printed records may be delivered again");
-                }
-                settled => settled?,
+        if let Some((output, sender)) = &held {
+            // Its receiver reports why it has ended.
+            if sender.send(output.ends(&lines).zip(handles).collect()).await.is_err() {
+                break;
             }
-        } else if !records.into_iter().all(|record| unacknowledged.insert(record.record_id)) {
-            // Further rounds would turn the records into dead letters.
-            note("stopped, because the records repeat; use --ack or a longer --visibility-timeout");
-            stop.cancel();
+            received += printer.print(lines, pending()).await as u64;
+        } else {
+            let printed = printer.print(lines, pending()).await;
+            received += printed as u64;
+            settle(client, arn, Outcome::Release, &handles[printed..]).await?;
+            if !records.into_iter().all(|record| unacknowledged.insert(record.record_id)) {
+                // Further rounds would turn the records into dead letters.
+                note("stopped, because the records repeat; use --ack or a longer --visibility-timeout");
+                ending.complete();
+            }
         }
-        settle(client, &arn, Outcome::Release, &handles[printed..]).await?;
+        if received >= wanted {
+            ending.complete();
+        }
     }
-    printer.result()
+    Ok(())
 }
 
 fn warn_of_wait(error: &Error) {
@@ -134,10 +181,9 @@ pub(super) fn span<T: TryFrom<Duration>>(seconds: u32) -> Option<T> {
     T::try_from(Duration::from_secs(seconds.into())).ok()
 }
 
-/// Returns how many records were printed completely. An aggregate has one line per part.
-pub(super) async fn print(printer: &mut Printer, records: &[QueueRecord], with_handles: bool) -> usize {
-    let lines = records.iter().map(|record| lines_of(printer, record, with_handles)).collect();
-    printer.print_lines(lines).await
+/// The text of each record. An aggregate has one line per part.
+pub(super) fn lines(printer: &Printer, records: &[QueueRecord], with_handles: bool) -> Vec<Vec<u8>> {
+    records.iter().map(|record| lines_of(printer, record, with_handles)).collect()
 }
 
 fn lines_of(printer: &Printer, record: &QueueRecord, with_handle: bool) -> Vec<u8> {
@@ -151,7 +197,7 @@ fn lines_of(printer: &Printer, record: &QueueRecord, with_handle: bool) -> Vec<u
             arrival: time_text(record.arrival),
         })
     };
-    match unpack_aggregate(&record.data, HashKeyRange::FULL) {
+    match unpack_aggregate(&record.data) {
         Some(parts) => parts.iter().flat_map(|part| line(part.index, &part.partition_key, &part.data)).collect(),
         None => line(0, record.partition_key(), &record.data),
     }

@@ -19,7 +19,7 @@ pub(super) struct TrimArgs {
     /// Name or ARN of the stream.
     stream: String,
     /// Remove the records of all shards that arrived earlier: now, an age such as 2h, or a time such as 2026-01-31T09:00Z.
-    #[arg(long, value_name = "TIME", value_parser = times::before, group = "point")]
+    #[arg(long, value_name = "TIME", value_parser = times::until, group = "point")]
     before: Option<UntilArg>,
     /// Remove the earlier records of this record's shard. The record itself stays.
     #[arg(long, value_name = "NUMBER", value_parser = sequence_number, group = "point")]

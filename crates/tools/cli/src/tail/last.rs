@@ -66,7 +66,6 @@ async fn search(client: &Client, config: &ReaderConfig, count: usize) -> Result<
             Some(age) => ((too_few + age) / 2, false),
         };
         let mut attempt = config.clone();
-        attempt.report_dropped_parts = false;
         let start = end.checked_sub(age).filter(|_| age <= retention).map_or(Start::Oldest, Start::At);
         attempt.start = start;
         attempt.stop_at_newest = true;
