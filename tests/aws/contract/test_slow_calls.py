@@ -1,5 +1,6 @@
 """Handlers with a cost for each call, calls that outlast the lease time, and calls that fail."""
 
+import functools
 import re
 import time
 
@@ -73,7 +74,7 @@ def _join_during_a_call(group, call_seconds):
     stream = group.stream
     # The handler of `consume` is the reader of its pipe.
     slowness = {"delay_ms" if group.kind == "consume" else "call_ms": call_seconds * 1000}
-    limit = {"max_call_seconds": 2 * call_seconds} if group.kind in SERIAL_WORKERS else {}
+    limit = {"max_call_seconds": 2 * call_seconds} if group.kind in [*SERIAL_WORKERS, "trigger"] else {}
     group.start(lease_seconds=SHORT_LEASE_SECONDS, **slowness, **limit)
     group.wait_for_owners()
 
@@ -93,16 +94,16 @@ def _join_during_a_call(group, call_seconds):
     return moved.shard_id
 
 
-def _owner(group, shard_id):
-    return next(shard.owner for shard in group.describe().shards if shard.shard_id == shard_id)
+def _is_owner(name, group, shard_id):
+    return any(shard.owner == name for shard in group.describe().shards if shard.shard_id == shard_id)
 
 
 @each(slow=WORKERS)
 def a_handover_waits_for_a_call_that_outlasts_the_lease_time(new_stream, workers_of):
     group = workers_of(new_stream(2))
     moved = _join_during_a_call(group, call_seconds=5 * SHORT_LEASE_SECONDS)
-    group.check_for(2 * SHORT_LEASE_SECONDS, lambda: _owner(group, moved) == "worker-1")
-    group.wait_for(lambda: _owner(group, moved) == "worker-3", "the handover")
+    group.check_for(2 * SHORT_LEASE_SECONDS, lambda: _is_owner("worker-1", group, moved))
+    group.wait_for(lambda: _is_owner("worker-3", group, moved), "the handover")
     assert any(group.checkpoints())
     group.finish()
     assert "outlasted" not in group.log.read_text()
@@ -115,25 +116,30 @@ def a_handover_does_not_wait_for_an_owner_that_has_died_during_its_call(new_stre
     owner = group.running[0]
     owner.kill()
     group.exit_code(owner)
-    group.wait_for(lambda: _owner(group, moved) == "worker-3", "the next owner", seconds=SHORT_LEASE_SECONDS + 3)
+    group.wait_for(lambda: _is_owner("worker-3", group, moved), "the next owner", seconds=SHORT_LEASE_SECONDS + 3)
 
 
 @pytest.mark.slow
-def a_handover_ends_at_its_limit_and_the_long_call_is_reported(new_stream, cleanup, tmp_path_factory):
+def a_handover_ends_at_its_limit_unless_the_timeout_of_a_trigger_is_longer(new_stream, cleanup, tmp_path_factory):
     """The workers share one wait."""
     handovers = []
-    for kind in SERIAL_WORKERS:
+    for kind in sorted(WORKERS, key=lambda kind: kind == "trigger"):
         group = cleanup.enter_context(WorkerGroup(kind, new_stream(2), tmp_path_factory.mktemp(kind)))
-        handovers.append((group, _join_during_a_call(group, 2 * HANDOVER_SECONDS), time.monotonic()))
+        handovers.append((group, _join_during_a_call(group, HANDOVER_SECONDS + 30), time.monotonic()))
 
     for group, moved, began in handovers:
-        group.wait_for(group.processed, "the next owner", seconds=HANDOVER_SECONDS + 20)
-        assert time.monotonic() - began > HANDOVER_SECONDS - 10
-        log = group.log
-        warning = group.wait_for(lambda log=log: re.search(".*outlasted its lease.*", log.read_text()), "the warning")[
-            0
-        ]
-        assert moved in warning and "a handover waits for at most 300 s" in warning
+        has_moved = functools.partial(_is_owner, "worker-3", group, moved)
+        group.wait_for(has_moved, "the next owner", seconds=HANDOVER_SECONDS + 40)
+        seconds = time.monotonic() - began
+        if group.kind == "trigger":
+            assert seconds > HANDOVER_SECONDS + 15
+            group.finish()
+        else:
+            assert HANDOVER_SECONDS - 10 < seconds < HANDOVER_SECONDS + 15, group.kind
+
+    for group, moved, _ in handovers[:-1]:
+        warning = re.search(".*outlasted.*", group.log.read_text())
+        assert warning and moved in warning[0] and "handover" in warning[0], group.kind
 
 
 @each(LIBRARIES, slow=BATCH_WORKERS)

@@ -61,9 +61,18 @@ class WorkerGroup(Processes):
         with open("/dev/full", "wb") if fails_at else slow_pipe(self.output, delay_ms) as output:
             return self.spawn(command, stdout=output)
 
-    def _start_trigger(self, name, lease_seconds=None, delay_ms=0, call_ms=0, fails_at=None, max_records=BATCH_RECORDS):
+    def _start_trigger(
+        self,
+        name,
+        lease_seconds=None,
+        delay_ms=0,
+        call_ms=0,
+        fails_at=None,
+        max_records=BATCH_RECORDS,
+        max_call_seconds=60,
+    ):
         url = self.enter_context(slow_webhook(self.output, delay_ms, call_ms, fails_at, self.webhook_host))
-        options = [f"--url={url}", f"--batch-size={max_records}", "--timeout=60"]
+        options = [f"--url={url}", f"--batch-size={max_records}", f"--timeout={max_call_seconds}"]
         return self.spawn([*self._command(name, lease_seconds), *options])
 
     def _start_multilang(self, name, lease_seconds=None, delay_ms=0, call_ms=0, fails_at="", max_records=BATCH_RECORDS):
