@@ -4,11 +4,13 @@ import base64
 import contextlib
 import itertools
 import json
+import os
 import signal
 import socket
 import threading
 
 import clients
+import disks
 import pytest
 import servers
 from authorities import Authority
@@ -16,6 +18,7 @@ from cluster import free_address
 from data_commands import SECONDS_MAX, Commands
 from iam_roles import toml
 from kinesis_proxy import Proxy
+from places import Place
 from policy_users import STREAM, users_with
 
 APIS = ["grpc", "aws"]
@@ -123,7 +126,7 @@ def a_run_delivers_every_record_and_deletes_only_its_own_stream(start_node, api)
 @pytest.mark.parametrize("violation", VIOLATIONS)
 def a_planted_violation_is_reported_and_fails_the_run(node, violation):
     exit_code, report, errors = _through(node, _replacing(_planted(violation)))
-    assert (exit_code, _problems(report)) == (1, {violation: 1})
+    assert (exit_code, _problems(report)) == (3, {violation: 1})
     assert f"1 {violation}" in errors
 
 
@@ -131,15 +134,20 @@ def records_that_vanish_after_their_delivery_are_lost(node):
     with Commands(node.api) as commands:
         bench = commands.start("bench", "--shards=1", "--duration=4s", "--output=json")
         stream = _wait_for_records(bench)
-        kept = commands.records(stream, 11)[-1]
+        *trimmed, kept = commands.records(stream, 11)
         commands.output("stream", "trim", stream, "--before-sequence-number", kept["sequence_number"], "--yes")
         report = _finish(bench)
-    assert (bench.returncode, _problems(report)) == (1, {"lost": 10})
+    assert (bench.returncode, _problems(report)) == (3, {"lost": sum(record["data"] != "probe" for record in trimmed)})
 
 
 def a_closed_terminal_deletes_the_stream(own_node):
     with Commands(own_node.api) as commands:
-        bench = commands.start("bench", "--duration=1h", "--output=json")
+        # Under nohup, the command would inherit that the signal is ignored.
+        previous = signal.signal(signal.SIGHUP, signal.SIG_DFL)
+        try:
+            bench = commands.start("bench", "--duration=1h", "--output=json")
+        finally:
+            signal.signal(signal.SIGHUP, previous)
         _wait_for_records(bench)
         bench.send_signal(signal.SIGHUP)
         assert (bench.wait(SECONDS_MAX), commands.json("stream", "ls")["streams"]) == (130, [])
@@ -156,11 +164,58 @@ def a_command_that_cannot_be_repeated_skips_a_frozen_first_node(node, own_node, 
         own_node.process.send_signal(signal.SIGCONT)
 
 
-def a_rejected_put_is_counted_but_is_no_violation(node):
+def a_rejected_put_fails_the_run_but_is_no_violation(node):
     rejection = {"ErrorCode": "ValidationException", "ErrorMessage": "not this one"}
-    exit_code, report, _ = _through(node, _replacing(_planted("lost"), rejection))
-    assert (exit_code, _problems(report)) == (0, {"failed": 1})
-    assert "not this one" in report["first_error"]
+    exit_code, report, errors = _through(node, _replacing(_planted("lost"), rejection))
+    assert (exit_code, _problems(report)) == (1, {"failed": 1})
+    assert "not this one" in report["first_error"] and f"1 of {report['sent']} puts were not acknowledged" in errors
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("api", APIS)
+def puts_that_are_still_rejected_at_the_end_have_failed(own_node, api):
+    with Commands(own_node.api) as commands:
+        bench = commands.start("bench", "--api", api, "--duration=15s", "--output=json")
+        commands.output("stream", "limits", _wait_for_records(bench), "--stored-bytes", "1MiB")
+        report = _finish(bench)
+    assert (bench.returncode, list(_problems(report))) == (1, ["failed"])
+    assert "cap" in report["first_error"]
+
+
+@pytest.fixture
+def own_disks(tmp_path):
+    if lacking := disks.lacking(tmp_path):
+        pytest.skip(f"no disk can be made here: {lacking}")
+    with contextlib.ExitStack() as stack:
+        yield [stack.enter_context(disks.Disk(tmp_path / name)) for name in "abc"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("api", APIS)
+def one_full_disk_is_outlasted_and_a_majority_of_them_stops_the_run(own_disks, make_cluster, api):
+    cluster = make_cluster()
+    members = servers.of_one_list(cluster, {number: (free_address(), free_address(), []) for number in (1, 2, 3)})
+    for member, disk in zip(members.values(), own_disks, strict=True):
+        member.place = Place("a", disk.data, environment={"ANABRANCH_SERVER_DATA_DIR": str(disk.data)})
+    servers.start(cluster, members.values())
+    cluster.wait_settled()
+
+    def run(disk, duration):
+        bench = commands.start("bench", "--api", api, "--shards=12", "--duration", duration, "--output=json")
+        _wait_for_records(bench)
+        with disk.filler.open("wb") as filler:
+            os.posix_fallocate(filler.fileno(), 0, disk.available_bytes() - 300 * disks.MIB)
+        output, errors = bench.communicate(timeout=SECONDS_MAX)
+        return bench.returncode, list(_problems(json.loads(output))), errors.decode()
+
+    keys = {"AWS_ACCESS_KEY_ID": clients.ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": clients.SECRET_KEY}
+    with Commands(members[1].api, **keys) as commands:
+        assert run(own_disks[0], "20s")[:2] == (0, [])
+        exit_code, problems, errors = run(own_disks[1], "1h")
+        assert exit_code == 1 and "failed" in problems and "the disk is nearly full" in errors
+        assert commands.json("stream", "ls")["streams"] == []
+    for disk in own_disks[:2]:
+        disk.filler.unlink()
 
 
 def a_put_whose_response_is_lost_is_stored_once(node):
@@ -183,7 +238,7 @@ def a_put_that_is_rejected_after_a_lost_response_is_unconfirmed(node):
         return {"__type": "ValidationException"} if next(attempts) else None
 
     exit_code, report, _ = _through(node, put)
-    assert (exit_code, list(_problems(report))) == (0, ["unconfirmed"])
+    assert (exit_code, list(_problems(report))) == (1, ["unconfirmed"])
 
 
 @pytest.mark.parametrize("api", APIS)

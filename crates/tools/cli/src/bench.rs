@@ -5,8 +5,11 @@
 mod apis;
 mod ledger;
 mod load;
+mod probe;
 mod records;
 mod report;
+
+pub(crate) use report::Violations;
 
 use crate::args::{Connection, Listing, connect};
 use crate::output::{self, counted, note};
@@ -165,7 +168,7 @@ async fn lift_limits(client: &Client, stream: &str) -> anyhow::Result<()> {
     lifted.await.map(drop).context("cannot lift the limits of the temporary stream")
 }
 
-/// Runs the load and prints the report. A violation is an error.
+/// Runs the load and prints the report. A violation is an error, and so is a put without an acknowledgement.
 async fn measure(
     args: &BenchArgs,
     config: &ClientConfig,
@@ -190,6 +193,11 @@ async fn measure(
             () = load.finish(writing) => {}
             never = report::print_each_second(&load, args.listing) => match never {},
             never = load.watch_throttling(client, stream) => match never {},
+            // The second read would delay the deletion of the stream, which frees the space.
+            error = probe::until_disk_is_full(&load, client, stream) => bail!(
+                "stopped early, because a full disk also rejects the puts of other streams: {error}. Free some space, \
+                 or lower --rate or --duration"
+            ),
         }
         if !stop.is_cancelled() {
             load.check_throttling(client, stream).await;

@@ -63,6 +63,11 @@ impl Ledger {
         self.counts.sent - self.counts.acknowledged - self.counts.failed - self.counts.unconfirmed
     }
 
+    pub fn oldest_pending(&self) -> Option<u64> {
+        let pending = self.open.iter().filter(|(_, state)| matches!(state, State::Sent | State::Delivered));
+        pending.map(|(number, _)| *number).min()
+    }
+
     /// Returns the number of a new record. Its key is that number modulo [`Ledger::keys`].
     pub fn send(&mut self) -> u64 {
         let number = self.counts.sent;

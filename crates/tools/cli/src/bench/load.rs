@@ -2,8 +2,8 @@
 
 use super::ledger::{Ledger, Outcome};
 use super::records::{Records, Stamp};
-use super::{Plan, Rate, SILENCE_MAX};
-use anabranch_client::Client;
+use super::{Plan, Rate, SILENCE_MAX, probe};
+use anabranch_client::{Client, Error};
 use futures::Stream;
 use hdrhistogram::Histogram;
 use rustix::time::{ClockId, clock_gettime};
@@ -58,6 +58,8 @@ pub(super) struct Load {
     pub ledger: RefCell<Ledger>,
     pub is_throttled: Cell<bool>,
     pub first_error: OnceCell<String>,
+    /// Set while the cluster rejects the oldest put that is being retried.
+    pub rejection: RefCell<Option<Error>>,
     pub stop: CancellationToken,
     /// The time and this thread's CPU time at which the reader was ready.
     start: OnceCell<(Instant, Duration)>,
@@ -88,6 +90,7 @@ impl Load {
             ledger: RefCell::new(Ledger::new(keys.max(KEYS_PER_SHARD_MIN * u64::from(plan.shards)))),
             is_throttled: Cell::new(false),
             first_error: OnceCell::new(),
+            rejection: RefCell::default(),
             stop,
             start: OnceCell::new(),
             started: CancellationToken::new(),
@@ -175,12 +178,16 @@ impl Load {
     }
 
     pub fn fail(&self, stamp: Stamp, may_be_stored: bool, error: &dyn std::fmt::Display) {
-        let outcome = if may_be_stored { Outcome::Unconfirmed } else { Outcome::Failed };
+        let is_unknown = may_be_stored && self.rejection.borrow().is_none();
+        let outcome = if is_unknown { Outcome::Unconfirmed } else { Outcome::Failed };
         self.ledger.borrow_mut().settle(stamp.number, outcome);
         self.first_error.get_or_init(|| error.to_string());
     }
 
     pub fn deliver(&self, shard: &str, data: &[u8]) {
+        if data == probe::DATA {
+            return;
+        }
         let stamp = self.records.parse(data);
         let is_first = self.ledger.borrow_mut().deliver(stamp.map(|stamp| stamp.number));
         let Some(stamp) = stamp.filter(|_| is_first) else { return };

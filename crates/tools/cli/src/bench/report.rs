@@ -19,6 +19,14 @@ const CPU_SHARE_BOUND: f64 = 0.85;
 /// A run has kept its rate if it has sent the records of all but this time.
 const BEHIND_MAX: Duration = Duration::from_millis(100);
 
+/// The cluster has broken a guarantee. It has an exit code of its own.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the records that arrived differ from those that were acknowledged: {0}. Keep the nodes' logs, and check \
+     `anabranch health`"
+)]
+pub(crate) struct Violations(String);
+
 /// With JSON, these lines go to standard error, so that standard output is one document.
 pub(super) async fn print_each_second(load: &Load, listing: Listing) -> Infallible {
     let print = |[time, put, delivered, put_p50, put_p99, p50, p99]: [String; 7]| {
@@ -124,7 +132,9 @@ impl Report {
         let sending = load.sending();
         let latencies = load.all_latencies();
         let mut counts = load.ledger.borrow().counts;
-        counts.unconfirmed += load.ledger.borrow().pending();
+        let rejection = load.rejection.borrow().as_ref().map(ToString::to_string);
+        let unsettled = if rejection.is_some() { &mut counts.failed } else { &mut counts.unconfirmed };
+        *unsettled += load.ledger.borrow().pending();
 
         // The records in flight at the end of a steady load belong to its period. A backlog does not.
         let lacks = |number, slack| load.due(number).is_some_and(|due| due + slack < sending.time);
@@ -149,7 +159,7 @@ impl Report {
             delivery_ms: Percentiles::of(&latencies.delivery),
             longest_pause_ms: load.longest_pause().as_micros() as f64 / 1000.0,
             counts,
-            first_error: load.first_error.get().cloned(),
+            first_error: load.first_error.get().cloned().or(rejection),
             cpu_share: sending.cpu_share,
             bounds: bounds.into_iter().flatten().collect(),
         }
@@ -183,21 +193,18 @@ impl Report {
         let Counts { lost, repeated, reordered, corrupt, .. } = self.counts;
         ensure!(
             lost + repeated + reordered + corrupt == 0,
-            "the records that arrived differ from those that were acknowledged: {}, {corrupt} corrupt. Keep the nodes' \
-             logs, and check `anabranch health`",
-            self.violations()
+            Violations(format!("{}, {corrupt} corrupt", self.violations()))
         );
         Ok(())
     }
 
     /// A run that has checked nothing, or not everything, must not pass.
     pub fn check_completeness(&self) -> anyhow::Result<()> {
-        let Counts { acknowledged, undelivered, .. } = self.counts;
-        ensure!(
-            acknowledged > 0,
-            "no put was acknowledged: {}",
-            self.first_error.as_deref().unwrap_or("none was sent")
-        );
+        let Counts { sent, acknowledged, undelivered, .. } = self.counts;
+        let cause = self.first_error.as_deref().unwrap_or("no response. Check `anabranch health`");
+        ensure!(sent > 0, "no put was sent");
+        ensure!(acknowledged > 0, "no put was acknowledged: {cause}");
+        ensure!(acknowledged == sent, "{} of {sent} puts were not acknowledged: {cause}", sent - acknowledged);
         ensure!(
             undelivered == 0,
             "{undelivered} acknowledged records could not be read, so the check is incomplete. Check `anabranch health`"
