@@ -2,6 +2,7 @@
 
 import json
 import os
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -51,6 +52,22 @@ def a_crashed_or_hung_handler_is_replaced(triggers):
     pids = dict(worker.printed(r"(\w+) (\d+)\n"))
     assert pids["raise"] == pids["crash"] != pids["hang"]
     worker.wait(lambda: _is_dead(pids["hang"]) and _is_dead(pids["child"]))
+
+
+def another_user_gets_no_response_from_the_runtime_api(triggers):
+    if os.geteuid() != 0:
+        pytest.skip("run the tests as root, which can act as another user")
+    worker = triggers.start("--exec=echo api $AWS_LAMBDA_RUNTIME_API; exec python -m awslambdaric app.handler")
+    address = worker.printed(r"api (\S+)\n")[0].replace(":", "/")
+    request = f"exec 3<>/dev/tcp/{address}; printf 'GET / HTTP/1.0\\r\\n\\r\\n' >&3; cat <&3"
+
+    def response(user):
+        return subprocess.run(["bash", "-c", request], user=user, cwd="/", capture_output=True, check=False).stdout
+
+    assert b"404" in response("root") and response("nobody") == b""
+    worker.logged("the handler must run as the trigger's user")
+    triggers.put("fine")
+    worker.printed("^fine")
 
 
 def a_handler_that_dies_idle_and_cannot_restart_discards_nothing(triggers, tmp_path):

@@ -73,6 +73,29 @@ def bisection_discards_only_the_failing_record(triggers, endpoint, failed):
     assert document["KinesisBatchInfo"]["startSequenceNumber"] == call.numbers[1]
 
 
+def listed_failures_are_retried_without_an_option_and_other_responses_succeed(triggers, endpoint):
+    triggers.put(*"abcdef")
+    worker = triggers.start(endpoint.option, "--batch-size=3", WINDOW)
+    assert endpoint.next().respond(body={"batchItemFailures": [{"itemIdentifier": "unknown"}]}) == ["a", "b", "c"]
+    call = endpoint.next()
+    assert call.respond(body={"batchItemFailures": [{"itemIdentifier": call.numbers[1]}]}) == ["a", "b", "c"]
+    assert endpoint.next().respond(body="ok") == ["b", "c"]
+    last = endpoint.next()
+    assert last.respond(body={"batchItemFailures": []}) == ["d", "e", "f"]
+    worker.wait(lambda: triggers.checkpoint() == last.numbers[-1])
+
+
+@pytest.mark.slow
+def a_batch_that_times_out_is_halved_and_not_discarded(triggers, endpoint):
+    triggers.put(*"abcdefgh")
+    worker = triggers.start(endpoint.option, "--batch-size=8", WINDOW, NO_RETRY, timeout=2)
+    unanswered = [endpoint.next() for _ in range(2)]
+    assert endpoint.next().respond() == ["a", "b"]
+    assert [len(call.respond()) for call in unanswered] == [8, 4]
+    assert [endpoint.next().respond() for _ in range(2)] == [["c", "d"], ["e", "f", "g", "h"]]
+    worker.wait(lambda: worker.metric("records_total", "processed") == 8)
+
+
 def an_endpoint_that_is_down_uses_no_retry_attempts(triggers, endpoint):
     triggers.put("a")
     worker = triggers.start(endpoint.option, NO_RETRY)

@@ -22,9 +22,9 @@ pub struct TriggerArgs {
     /// Name of the consumer group. It is created if it does not exist.
     #[arg(long, value_name = "NAME")]
     group: String,
-    /// Where a new group starts, as for `tail`. An existing group continues from its checkpoints.
-    #[arg(long, value_name = FROM, default_value = "start", value_parser = start)]
-    from: StartArg,
+    /// Where a new group starts, as for `tail`. An existing group continues from its checkpoints [default: start].
+    #[arg(long, value_name = FROM, value_parser = start)]
+    from: Option<StartArg>,
     /// Shell command that starts a Lambda runtime, such as 'python -m awslambdaric app.handler'.
     #[arg(long, value_name = "COMMAND")]
     exec: Option<String>,
@@ -38,7 +38,7 @@ pub struct TriggerArgs {
     /// Time limit of an invocation, 1 to 900.
     #[arg(long, value_name = "SECONDS", default_value_t = 3, value_parser = seconds::<1, 900>)]
     timeout: u32,
-    /// Maximum records in an event, 1 to 10000.
+    /// Maximum records in an event, 1 to 10000. Events get smaller while they exceed --timeout.
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = value_parser!(u16).range(1..=10_000))]
     batch_size: u16,
     /// Time that a record may wait for its batch to fill, 0 to 300.
@@ -57,7 +57,7 @@ pub struct TriggerArgs {
     /// Retry a failed batch in halves, until the failing record is alone.
     #[arg(long)]
     bisect_batch_on_function_error: bool,
-    /// Retry from the first record that the response lists in batchItemFailures.
+    /// Fail a batch whose response is malformed. Records that it lists in batchItemFailures are always retried.
     #[arg(long)]
     report_batch_item_failures: bool,
     /// Pass only matching records: a pattern such as '{"data": {"type": ["order"]}}', or Lambda's FilterCriteria. If
@@ -74,7 +74,7 @@ pub struct TriggerArgs {
     /// Name of this worker. After a crash, the same name gets its shards back at once [default: a random name].
     #[arg(long, value_name = "NAME")]
     worker: Option<String>,
-    /// Change the group's lease time, 1 to 3600. It limits a handover and delays a failover. A new group has 10.
+    /// Change the group's lease time, 1 to 3600. It delays a failover. A new group has 10.
     #[arg(long, value_name = "SECONDS", value_parser = seconds::<1, 3600>)]
     lease_time: Option<u32>,
     /// Serve Prometheus metrics at this address, without authentication. Port 0 picks a free port.
@@ -121,7 +121,10 @@ impl TriggerArgs {
         let ca_file = settings.ca_file.clone();
         let client = connect(settings).await?;
         let mut consumer = ConsumerConfig::new(&self.stream, self.group);
-        consumer.start = self.from.at(times::now(&client, &self.stream).await?)?;
+        if let Some(from) = self.from {
+            consumer.start = from.at(times::now(&client, &self.stream).await?)?;
+            crate::consume::note_ignored_start(&client, &self.stream, &consumer.group).await;
+        }
         consumer.worker_name = self.worker.unwrap_or(consumer.worker_name);
         consumer.lease_time = self.lease_time.map(|seconds| Duration::from_secs(seconds.into()));
         let record_age_max = self.maximum_record_age_in_seconds.try_into().ok().map(Duration::from_secs);

@@ -19,6 +19,11 @@ use tokio::time::Instant;
 const PAUSES: BackoffLimits =
     BackoffLimits { first: Duration::from_millis(100), longest: Duration::from_secs(10), waits_max: None };
 
+/// After a timeout, batches grow until they take this share of it.
+const TIMEOUT_SHARE: f64 = 0.8;
+/// They also grow by this many records with each full batch, because a handler's time may not depend on their size.
+const GROWTH_MIN: f64 = 0.01;
+
 /// One attempt to finish the oldest records of a lane.
 pub(crate) struct Batch {
     pub lane: usize,
@@ -37,8 +42,12 @@ pub(crate) struct Failures {
 }
 
 pub(crate) enum Outcome {
-    /// This many of the first records are processed or discarded. The handler did not get the others.
-    Finished(usize),
+    /// The handler processed all records, in this share of its timeout.
+    Processed { timeout_share: f64 },
+    /// This many of the first records are discarded.
+    Discarded(usize),
+    /// Several records took too long together, so the attempt does not count.
+    TimedOut,
     /// The handler failed after this many records.
     Failed(usize, String),
     /// Nothing is known about the records, so the attempt does not count.
@@ -57,9 +66,26 @@ struct Lane {
     bytes: usize,
     /// The lengths of the batches that are already formed. The last one holds the oldest entries.
     formed: Vec<(usize, Failures)>,
+    /// The most records in a batch, from 1 to the configured size.
+    size: f64,
     is_busy: bool,
     backoff: Backoff,
     retry_at: Option<Instant>,
+}
+
+impl Lane {
+    /// Adapts the size to the outcome of a batch of `records`.
+    fn resize(&mut self, records: usize, outcome: &Outcome, records_max: usize) {
+        let records = records as f64;
+        let size = match outcome {
+            Outcome::TimedOut => records / 2.0,
+            Outcome::Processed { timeout_share } if records >= self.size.floor() => {
+                (records * TIMEOUT_SHARE / timeout_share).max(self.size + GROWTH_MIN)
+            }
+            _ => return,
+        };
+        self.size = size.clamp(1.0, records_max as f64);
+    }
 }
 
 pub(crate) struct Backlog {
@@ -76,6 +102,7 @@ impl Backlog {
             entries: VecDeque::new(),
             bytes: 0,
             formed: Vec::new(),
+            size: batching.records_max as f64,
             is_busy: false,
             backoff: Backoff::new(PAUSES),
             retry_at: None,
@@ -136,7 +163,7 @@ impl Backlog {
         let is_draining = self.is_serial && self.lanes[1..].iter().any(|lane| !lane.entries.is_empty());
         let lanes = self.lanes.iter().enumerate().skip(usize::from(is_draining));
         let times = lanes.filter(|(_, lane)| !lane.is_busy).filter_map(|(index, lane)| {
-            let is_full = lane.entries.len() >= self.batching.records_max || lane.bytes >= PAYLOAD_BYTES_MAX;
+            let is_full = lane.entries.len() >= lane.size as usize || lane.bytes >= PAYLOAD_BYTES_MAX;
             let is_ready = is_urgent || is_draining || is_full || !lane.formed.is_empty();
             let window = if is_ready { Duration::ZERO } else { self.batching.window };
             Some((lane.retry_at.unwrap_or(lane.entries.front()?.received + window), index))
@@ -148,21 +175,29 @@ impl Backlog {
     pub fn start(&mut self, now: Instant, is_urgent: bool) -> Option<Batch> {
         let (_, index) = self.next_due(is_urgent).filter(|(due, _)| *due <= now)?;
         let lane = &mut self.lanes[index];
-        let (length, failures) = lane.formed.pop().unwrap_or((self.batching.records_max, Failures::default()));
-        let items = fitting(lane.entries.iter().take(length).map(|entry| &entry.item), PAYLOAD_BYTES_MAX);
+        let size = lane.size as usize;
+        let (length, failures) = lane.formed.pop().unwrap_or((size, Failures::default()));
+        if length > size {
+            lane.formed.push((length - size, failures.clone()));
+        }
+        let items = fitting(lane.entries.iter().take(length.min(size)).map(|entry| &entry.item), PAYLOAD_BYTES_MAX);
         lane.is_busy = true;
         lane.retry_at = None;
         Some(Batch { lane: index, items, is_exhausted: self.is_exhausted(failures.count), failures })
     }
 
     pub fn complete(&mut self, batch: Batch, outcome: Outcome, now: Instant, random: &dyn Random) {
+        self.lanes[batch.lane].resize(batch.items.len(), &outcome, self.batching.records_max);
         let finished = match outcome {
-            Outcome::Finished(count) | Outcome::Failed(count, _) => count,
-            Outcome::Postponed => 0,
+            Outcome::Processed { .. } => batch.items.len(),
+            Outcome::Discarded(count) | Outcome::Failed(count, _) => count,
+            Outcome::TimedOut | Outcome::Postponed => 0,
         };
         let rest = batch.items.len() - finished;
         let (formed, pauses) = match outcome {
-            Outcome::Finished(_) => (vec![(rest, batch.failures)], false),
+            Outcome::Processed { .. } | Outcome::Discarded(_) | Outcome::TimedOut => {
+                (vec![(rest, batch.failures)], false)
+            }
             Outcome::Postponed => (vec![(rest, batch.failures)], true),
             Outcome::Failed(..) if self.batching.bisects && rest > 1 => {
                 (vec![(rest - rest / 2, Failures::default()), (rest / 2, Failures::default())], false)

@@ -18,6 +18,7 @@ pub struct Config {
     pub concurrency: usize,
     pub batching: Batching,
     pub record_age_max: Option<Duration>,
+    /// Whether a response that is not a partial batch response fails its batch.
     pub reports_item_failures: bool,
     /// A record must match one of them, if there are any.
     pub filters: Vec<Filter>,

@@ -5,7 +5,7 @@ use crate::discards::{Condition, Discards};
 use crate::event::{Names, encode};
 use crate::expiry::Source;
 use crate::handler::{Handler, InvokeError};
-use crate::response::{first_failure, is_empty_list};
+use crate::response::{first_failure, is_empty_list, lists_failures};
 use crate::{Config, metrics};
 use std::sync::atomic::AtomicUsize;
 use std::time::SystemTime;
@@ -60,18 +60,17 @@ impl Delivery {
     async fn invoke(&self, shard: &str, batch: &Batch, stop: &CancellationToken) -> Outcome {
         let items = &batch.items;
         let started = Instant::now();
-        let (result, failure) = match self.handler.invoke(encode(items).into(), stop).await {
+        let response = self.handler.invoke(encode(items).into(), stop).await;
+        let has_timed_out = matches!(response, Err(InvokeError::TimedOut));
+        let (result, failure) = match response {
             Ok(response) if self.config.target.is_lambda() && is_empty_list(&response) => ("success", None),
+            Ok(response) if !self.config.reports_item_failures && !lists_failures(&response) => ("success", None),
             Ok(response) => match first_failure(&response, items) {
-                Ok(Some(index)) if self.config.reports_item_failures => {
+                Ok(None) => ("success", None),
+                Ok(Some(index)) => {
                     ("partial", Some((index, "the handler reported the record in batchItemFailures".to_owned())))
                 }
-                Err(error) if self.config.reports_item_failures => ("error", Some((0, error))),
-                Ok(Some(_)) => {
-                    tracing::warn!(shard, "batchItemFailures is ignored without --report-batch-item-failures");
-                    ("success", None)
-                }
-                _ => ("success", None),
+                Err(error) => ("error", Some((0, error))),
             },
             Err(InvokeError::Failed(error)) => ("error", Some((0, error))),
             Err(InvokeError::TimedOut) => {
@@ -86,10 +85,12 @@ impl Delivery {
         };
         metrics::invoked(result, started.elapsed());
         metrics::records("processed").increment(failure.as_ref().map_or(items.len(), |(index, _)| *index) as u64);
-        let Some((index, error)) = failure else { return Outcome::Finished(items.len()) };
+        let Some((index, error)) = failure else {
+            return Outcome::Processed { timeout_share: started.elapsed().div_duration_f64(self.config.timeout) };
+        };
         let first = &*items[index].position.sequence_number;
         let last = &*items[items.len() - 1].position.sequence_number;
         tracing::warn!(shard, first, last, records = items.len() - index, %error, "an invocation failed");
-        Outcome::Failed(index, error)
+        if has_timed_out && items.len() > 1 { Outcome::TimedOut } else { Outcome::Failed(index, error) }
     }
 }

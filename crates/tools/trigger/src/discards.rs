@@ -63,7 +63,7 @@ impl Discards {
         };
         metrics::records(result).increment(records as u64);
         tracing::warn!(shard, first, records, ?condition, "discarded a batch");
-        Outcome::Finished(records)
+        Outcome::Discarded(records)
     }
 
     /// Writes a document for a period whose records may have expired unread. Returns whether that succeeded.

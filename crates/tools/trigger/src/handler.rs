@@ -1,5 +1,6 @@
 //! Invokes the user's code, at a URL or in a process.
 
+mod peer;
 mod pool;
 mod process;
 mod runtime_api;

@@ -3,6 +3,7 @@
 use crate::event::Item;
 use crate::handler::excerpt;
 use serde::Deserialize;
+use serde_json::Value;
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -23,6 +24,13 @@ struct Failure {
 /// Lambda accepts `[]` as a success.
 pub(crate) fn is_empty_list(body: &[u8]) -> bool {
     serde_json::from_slice::<[(); 0]>(body).is_ok()
+}
+
+/// Whether the response has a `batchItemFailures` with entries, valid or not.
+pub(crate) fn lists_failures(body: &[u8]) -> bool {
+    let json: Value = serde_json::from_slice(body).unwrap_or_default();
+    let has_entries = |key: &&str| json[*key].as_array().is_some_and(|list| !list.is_empty());
+    ["batchItemFailures", "BatchItemFailures"].iter().any(has_entries)
 }
 
 /// The index of the oldest item that the response reports as failed.
@@ -64,5 +72,15 @@ mod tests {
             assert!(list(&format!(r#"[{{"itemIdentifier": "10"}}, {{"itemIdentifier": {id}}}]"#)).is_err(), "{id}");
         }
         assert!(parse("ok").is_err() && list(r#"[{"id": "9"}]"#).is_err());
+    }
+
+    #[test]
+    fn only_a_list_with_entries_reports_failures() {
+        for body in [r#"{"batchItemFailures": [7]}"#, r#"{"BatchItemFailures": [{"ItemIdentifier": "9"}]}"#] {
+            assert!(lists_failures(body.as_bytes()), "{body}");
+        }
+        for body in ["", "ok", "[[7]]", r#"{"batchItemFailures": []}"#, r#"{"batchItemFailures": null}"#] {
+            assert!(!lists_failures(body.as_bytes()), "{body}");
+        }
     }
 }

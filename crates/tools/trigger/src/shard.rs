@@ -8,7 +8,6 @@ use crate::expiry::{CHECK_INTERVAL, Watch};
 use crate::{filter, metrics};
 use anabranch_client::{Error, ErrorKind, Event, Lease, Record, unpack_aggregate};
 use anabranch_runtime::OsRandom;
-use anabranch_types::HashKeyRange;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use std::pin::pin;
@@ -20,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 /// Runs until the lease ends. Dropping the lease then stores the last checkpoint, and hands the shard over.
 pub(crate) async fn process(mut lease: Lease, delivery: Arc<Delivery>) -> Result<(), Error> {
     let id = lease.shard_id().to_owned();
-    let lost = lease.lost();
+    let lost = lease.fenced();
     let mut shard = Shard::new(&id, &delivery);
     tracing::info!(shard = id.as_str(), "processing a shard");
     let is_finished = tokio::select! {
@@ -125,7 +124,7 @@ impl<'a> Shard<'a> {
     fn accept(&mut self, record: &Record) {
         let Delivery { config, names, .. } = self.delivery;
         let needs_parts = !config.filters.is_empty() || config.batching.lanes > 1;
-        let parts = needs_parts.then(|| unpack_aggregate(&record.data, HashKeyRange::FULL)).flatten();
+        let parts = needs_parts.then(|| unpack_aggregate(&record.data)).flatten();
         let passes = |key: &str, data: &[u8]| filter::passes(&config.filters, record, key, data);
         let is_wanted = config.filters.is_empty()
             || passes(&record.partition_key, &record.data)

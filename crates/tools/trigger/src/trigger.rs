@@ -76,6 +76,7 @@ impl Trigger {
                 config,
                 names,
             });
+            consumer.handover_time = Some(delivery.config.timeout + SHUTDOWN_TIME);
             consumer.deaggregate = false;
             // The trigger records gaps itself, before its checkpoint passes them.
             consumer.report_expiry = false;

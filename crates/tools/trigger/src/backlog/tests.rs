@@ -49,12 +49,17 @@ fn keys_keep_their_order_and_the_checkpoint_is_just_before_the_oldest_unfinished
                 }
                 let outcome = match bad {
                     _ if below(4) == 0 => Outcome::Postponed,
+                    _ if batch.failures.count == 0 && numbers.len() > 1 && below(4) == 0 => Outcome::TimedOut,
                     Some(index) if !batch.is_exhausted => Outcome::Failed(index * below(2), String::new()),
-                    _ => Outcome::Finished(numbers.len()),
+                    Some(_) => Outcome::Discarded(numbers.len()),
+                    None => Outcome::Processed { timeout_share: 0.1 },
                 };
-                if let Outcome::Finished(count) | Outcome::Failed(count, _) = outcome {
-                    numbers[..count].iter().for_each(|&n| done[n] = true);
-                }
+                let count = match outcome {
+                    Outcome::Processed { .. } => numbers.len(),
+                    Outcome::Discarded(count) | Outcome::Failed(count, _) => count,
+                    Outcome::TimedOut | Outcome::Postponed => 0,
+                };
+                numbers[..count].iter().for_each(|&n| done[n] = true);
                 backlog.complete(batch, outcome, now, &random);
             }
             let finished = done.iter().take_while(|done| **done).count();
@@ -86,7 +91,7 @@ fn only_a_single_record_exceeds_the_limit_of_an_event() {
     for (length, fits) in [(2, true), (1, true), (1, false), (1, true)] {
         let batch = backlog.start(now, true).unwrap();
         assert_eq!((batch.items.len(), encode(&batch.items).len() <= PAYLOAD_BYTES_MAX), (length, fits));
-        backlog.complete(batch, Outcome::Finished(length), now, &SeededRandom::new(1));
+        backlog.complete(batch, Outcome::Discarded(length), now, &SeededRandom::new(1));
     }
 }
 
@@ -95,4 +100,37 @@ fn records_without_a_key_use_all_lanes() {
     let (mut backlog, now) = (Backlog::new(Batching { lanes: 4, ..BATCHING }), Instant::now());
     (0..4).for_each(|n| backlog.push("", Item::numbered(n, 1), now));
     assert_eq!(std::iter::from_fn(|| backlog.start(now, true)).count(), 4);
+}
+
+/// The lengths of `calls` batches behind a backlog. `share_of` gives the time for a call's number and length.
+fn lengths(calls: usize, share_of: impl Fn(usize, f64) -> f64) -> Vec<usize> {
+    let batching = Batching { records_max: 100, retries_max: Some(0), ..BATCHING };
+    let (mut backlog, now) = (Backlog::new(batching), Instant::now());
+    (0..calls * 100).for_each(|n| backlog.push("key", Item::numbered(n, 1), now));
+    let invoke = |call| {
+        let batch = backlog.start(now, false).unwrap();
+        assert!(!batch.is_exhausted);
+        let length = batch.items.len();
+        let timeout_share = share_of(call, length as f64);
+        let outcome = if timeout_share > 1.0 { Outcome::TimedOut } else { Outcome::Processed { timeout_share } };
+        backlog.complete(batch, outcome, now, &SeededRandom::new(1));
+        length
+    };
+    (0..calls).map(invoke).collect()
+}
+
+#[test]
+fn batches_shrink_until_they_fit_the_timeout_and_use_no_retry_for_that() {
+    let lengths = lengths(300, |_, records| records * 0.08 / 3.0);
+    assert_eq!(lengths[..3], [100, 50, 25]);
+    assert!(lengths[2..].iter().all(|length| *length <= 37), "{lengths:?}");
+    assert!(lengths[10..].iter().all(|length| *length >= 29), "{lengths:?}");
+}
+
+#[test]
+fn batches_grow_back_if_their_size_was_not_the_cause() {
+    for (share, calls) in [(0.1, 20), (0.6, 150)] {
+        let lengths = lengths(calls, |call, _| if call < 6 { 2.0 } else { share });
+        assert_eq!((lengths[6], lengths[calls - 1]), (1, 100), "{lengths:?}");
+    }
 }

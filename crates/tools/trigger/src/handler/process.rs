@@ -1,5 +1,6 @@
 //! One process of the handler. It has a port of its own, so its late response cannot reach another invocation.
 
+use super::peer::Admission;
 use super::runtime_api::{self, Call, Poll};
 use super::{InvokeError, request_id};
 use crate::event::Names;
@@ -33,6 +34,7 @@ pub(super) struct Process {
 impl Process {
     pub async fn start(line: &str, names: &Names) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+        let admission = Admission::new(listener.local_addr()?);
         let group = ProcessGroup::new().map_err(|error| io::Error::other(format!("{SHELL}: {error}")))?;
         let defaults = [
             ("AWS_LAMBDA_FUNCTION_NAME", names.function.clone()),
@@ -57,7 +59,7 @@ impl Process {
         metrics::handler_starts().increment(1);
         tracing::info!(pid = child.id(), "started a handler");
         let (sender, calls) = mpsc::channel(1);
-        let server = AbortOnDropHandle::new(tokio::spawn(runtime_api::serve(listener, sender)));
+        let server = AbortOnDropHandle::new(tokio::spawn(runtime_api::serve(listener, admission, sender)));
         Ok(Process { child, group, calls, unused_poll: None, _server: server })
     }
 

@@ -1,5 +1,6 @@
 //! Serves the Lambda Runtime API to one process.
 
+use super::peer::Admission;
 use super::{excerpt, read_body};
 use bytes::Bytes;
 use http::{Request, Response, StatusCode};
@@ -28,16 +29,20 @@ pub(super) enum Call {
     InitError(String),
 }
 
-pub(super) async fn serve(listener: TcpListener, calls: mpsc::Sender<Call>) {
+pub(super) async fn serve(listener: TcpListener, admission: Admission, calls: mpsc::Sender<Call>) {
     let mut connections = JoinSet::new();
     loop {
         if connections.len() == CONNECTIONS_MAX {
             connections.join_next().await;
         }
-        let Ok((socket, _)) = listener.accept().await else {
+        let Ok((socket, peer)) = listener.accept().await else {
             tokio::time::sleep(ACCEPT_RETRY).await;
             continue;
         };
+        if !admission.admits(peer) {
+            tracing::warn!("rejected a connection to the Runtime API; the handler must run as the trigger's user");
+            continue;
+        }
         drop(socket.set_nodelay(true));
         let calls = calls.clone();
         let service = service_fn(move |request| respond(request, calls.clone()));
