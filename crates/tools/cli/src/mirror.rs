@@ -32,7 +32,7 @@ pub enum CopyCommand {
     /// Copy a stream between two Kinesis endpoints, and move its consumers.
     #[command(subcommand)]
     Mirror(MirrorCommand),
-    /// Write a stream to a directory of compressed JSON lines. Running it again adds the newer records.
+    /// Write a stream to a private directory of compressed JSON lines. Running it again adds the newer records.
     Export(Box<ExportArgs>),
     /// Write an exported directory to a new stream.
     Import(Box<ImportArgs>),
@@ -103,12 +103,15 @@ struct TargetConsents {
     /// Continue although the target has records that are not copies.
     #[arg(long)]
     allow_foreign_records: bool,
+    /// Copy the records of an encrypted stream to a target that is not encrypted.
+    #[arg(long)]
+    allow_unencrypted: bool,
 }
 
 impl TargetConsents {
     fn options(self, state: PathBuf) -> Options {
-        let TargetConsents { take_over, allow_foreign_records } = self;
-        Options { state, take_over, allow_foreign_records, ..Options::default() }
+        let TargetConsents { take_over, allow_foreign_records, allow_unencrypted } = self;
+        Options { state, take_over, allow_foreign_records, allow_unencrypted, ..Options::default() }
     }
 }
 

@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::Read;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::task::spawn_blocking;
@@ -27,6 +28,8 @@ use verify::Salvage;
 const VERSION: u64 = 1;
 const MANIFEST: &str = "stream.json";
 const MANIFEST_BYTES_MAX: u64 = 64 << 20;
+/// The files hold plain records, also those of an encrypted stream.
+const MODE_PRIVATE: u32 = 0o600;
 
 #[derive(Deserialize)]
 struct Version {
@@ -39,6 +42,9 @@ struct Manifest {
     complete: bool,
     stream: Identity,
     retention_hours: u32,
+    /// The master key of an encrypted stream.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_id: Option<String>,
     /// The export has every record from this time on. 0.2.0 wrote neither this nor `until_ms`.
     from_ms: Option<u64>,
     shards: BTreeMap<String, ShardFile>,
@@ -78,7 +84,7 @@ fn file_of(directory: &Path, shard: &str) -> PathBuf {
 
 /// Creates the directory of an export. Without its state, files in it are not ours to overwrite.
 pub(crate) fn prepare(directory: &Path, state: &Path) -> anyhow::Result<()> {
-    fs::create_dir_all(directory).with_context(|| format!("cannot create the directory {}", directory.display()))?;
+    durable::create_dir(directory).with_context(|| format!("cannot create the directory {}", directory.display()))?;
     let is_other = |path: PathBuf| path.with_extension("") != state && !path.ends_with("lost+found");
     let has_others = fs::read_dir(directory)?.flatten().map(|entry| entry.path()).any(is_other);
     ensure!(state.exists() || !has_others, "{} is not empty; export to a new directory", directory.display());
@@ -110,7 +116,7 @@ pub(crate) async fn append(directory: &Path, shard: &str, length: u64, records: 
     }
     let failed = unwritable(&path);
     let write = move || {
-        let file = File::options().create(true).append(true).open(&path)?;
+        let file = File::options().create(true).append(true).mode(MODE_PRIVATE).open(&path)?;
         file.set_len(length)?;
         write_members(&file, &shard, records).inspect_err(|_| drop(file.set_len(length)))?;
         file.sync_data()?;
@@ -141,8 +147,10 @@ pub(crate) fn write_manifest(directory: &Path, state: &State, source: Summary, c
     });
     let stream = source.identity;
     let retention_hours = source.retention_hours as u32;
+    let key_id = source.key_id;
     let from_ms = Some(state.header.promised_ms);
-    let manifest = Manifest { version: VERSION, complete, stream, retention_hours, from_ms, shards: shards.collect() };
+    let manifest =
+        Manifest { version: VERSION, complete, stream, retention_hours, key_id, from_ms, shards: shards.collect() };
     replace(&path, |out| Ok(serde_json::to_writer_pretty(out, &manifest)?)).map(drop)
 }
 
@@ -200,7 +208,8 @@ impl Archive {
 
     pub fn summary(&self) -> Summary {
         let retention_hours = self.manifest.retention_hours.into();
-        Summary { identity: self.manifest.stream.clone(), retention_hours, ..Summary::default() }
+        let key_id = self.manifest.key_id.clone();
+        Summary { identity: self.manifest.stream.clone(), retention_hours, key_id, ..Summary::default() }
     }
 
     pub fn shards(&self) -> Shards {

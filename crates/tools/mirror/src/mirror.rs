@@ -45,6 +45,7 @@ pub struct Options {
     pub fan_out: Option<String>,
     pub take_over: bool,
     pub allow_foreign_records: bool,
+    pub allow_unencrypted: bool,
     pub skip_expired: bool,
 }
 
@@ -128,6 +129,12 @@ impl Mirror {
         if let Some(archive) = source.archive().filter(|_| !is_new) {
             tracing::info!("checking that the export continues the earlier import");
             archive.check_continues(&mut state).await?;
+        }
+
+        if let Sink::Stream(target) = &sink
+            && source.summary().key_id.is_some()
+        {
+            target.check_encryption().await?;
         }
 
         let journal = RefCell::new(Journal::open(path, state)?);
@@ -361,7 +368,7 @@ async fn open_sink(
         Destination::Stream(stream) => stream,
     };
 
-    let target = Target::new(*stream, &state.header, &options.state)?;
+    let target = Target::new(*stream, &state.header, options)?;
     if is_new {
         let allows_foreign_records = options.allow_foreign_records;
         let take_over = TakeOver { source, from_ms: state.header.from_ms, allows_foreign_records };

@@ -125,6 +125,7 @@ struct WireRecord<'a> {
     sequence_number: String,
     approximate_arrival_timestamp: f64,
     partition_key: Option<String>,
+    encryption_type: Option<String>,
     #[serde(borrow)]
     data: Cow<'a, str>,
 }
@@ -137,7 +138,8 @@ impl WireRecord<'_> {
             Cow::Owned(_) => return Err(CallError::new(400, "invalid record", "its data is not base64")),
         };
         let arrival_ms = (self.approximate_arrival_timestamp * 1000.0).round() as u64;
-        Ok(Record { number: self.sequence_number, arrival_ms, key: self.partition_key, base64 })
+        let is_encrypted = self.encryption_type.is_some_and(|kind| kind == "KMS");
+        Ok(Record { number: self.sequence_number, arrival_ms, key: self.partition_key, base64, is_encrypted })
     }
 }
 

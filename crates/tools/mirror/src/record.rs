@@ -19,6 +19,8 @@ pub(crate) struct Record {
     pub key: Option<String>,
     /// Contains nothing that JSON escapes.
     pub base64: Bytes,
+    /// Whether a stream stores it encrypted. Its data here is always plain.
+    pub is_encrypted: bool,
 }
 
 impl Record {

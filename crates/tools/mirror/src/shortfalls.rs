@@ -51,7 +51,7 @@ impl Mirror {
         );
         self.shortfalls.set("record_size", target.record_kib_max < source.record_kib_max, &warning);
         let warning = "the source is encrypted, but the target is not; use StartStreamEncryption on it";
-        self.shortfalls.set("encryption", source.is_encrypted && !target.is_encrypted, warning);
+        self.shortfalls.set("encryption", source.key_id.is_some() && target.key_id.is_none(), warning);
     }
 
     pub(crate) async fn compare_limits(&self) {

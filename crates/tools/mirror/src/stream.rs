@@ -35,7 +35,8 @@ pub(crate) struct Summary {
     pub is_active: bool,
     pub is_on_demand: bool,
     pub is_auto: bool,
-    pub is_encrypted: bool,
+    /// The master key, if new records are encrypted.
+    pub key_id: Option<String>,
 }
 
 /// Inclusive hash keys. They are stored as strings, because most JSON tools round large numbers.
@@ -122,7 +123,7 @@ impl Stream {
             is_active: json["StreamStatus"] == "ACTIVE",
             is_on_demand: json["StreamModeDetails"]["StreamMode"] == "ON_DEMAND",
             is_auto: json["RecordDistributionStrategy"] == "AUTO",
-            is_encrypted: json["EncryptionType"] == "KMS",
+            key_id: (json["EncryptionType"] == "KMS").then(|| json["KeyId"].as_str().unwrap_or_default().to_owned()),
         };
         ensure!(known.name.is_empty() || known == summary.identity, changed());
         self.summary.replace(summary.clone());

@@ -1,6 +1,7 @@
 //! The target stream: its creation, its ownership, its reshards and its puts.
 
 use crate::layout::{Step, initial_count};
+use crate::mirror::Options;
 use crate::reader::{Position, Reader};
 use crate::record::Record;
 use crate::retry::{CallError, IN_USE, found, has_code};
@@ -12,9 +13,9 @@ use anabranch_sigv4::sha256_hex;
 use anyhow::{bail, ensure};
 use futures::{StreamExt, TryStreamExt};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::json;
 use std::cell::Cell;
-use std::path::Path;
 use std::time::{Duration, Instant};
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{sleep, timeout};
@@ -28,6 +29,8 @@ const TAKE_OVER_WAIT: Duration = Duration::from_secs(15);
 const CLAIM_WAIT: Duration = Duration::from_millis(500);
 const PUTS_MAX: u32 = 32;
 const ACTIVE_WAIT_MAX: Duration = Duration::from_secs(1800);
+/// AWS can store plain records for this long after a stream is ACTIVE again. Source: StartStreamEncryption's reference.
+const AWS_ENCRYPTION_DELAY: Duration = Duration::from_secs(5);
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -47,6 +50,7 @@ pub(crate) struct PutResult {
 pub(crate) struct Target {
     pub stream: Stream,
     owner: String,
+    allows_unencrypted: bool,
     lease_end: Cell<Instant>,
     puts: Semaphore,
     /// A stream accepts one update at a time.
@@ -54,13 +58,20 @@ pub(crate) struct Target {
 }
 
 impl Target {
-    pub fn new(stream: Stream, header: &Header, state: &Path) -> anyhow::Result<Self> {
+    pub fn new(stream: Stream, header: &Header, options: &Options) -> anyhow::Result<Self> {
         let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-        let place = sha256_hex(format!("{host}{}", std::path::absolute(state)?.display()).as_bytes());
+        let place = sha256_hex(format!("{host}{}", std::path::absolute(&options.state)?.display()).as_bytes());
         let source = sha256_hex(format!("{} {}", header.source.name, header.source.created_ms).as_bytes());
         let owner = format!("{}-{}-{}", header.id, &place[..16], &source[..16]);
         let puts = Semaphore::new(PUTS_MAX as usize);
-        Ok(Target { stream, owner, lease_end: Cell::new(Instant::now()), puts, updating: Mutex::new(()) })
+        Ok(Target {
+            stream,
+            owner,
+            allows_unencrypted: options.allow_unencrypted,
+            lease_end: Cell::new(Instant::now()),
+            puts,
+            updating: Mutex::new(()),
+        })
     }
 
     /// Creates the stream of a new mirror, or checks that the existing one may be used.
@@ -85,7 +96,7 @@ impl Target {
         self.wait_until_active().await.map(drop)
     }
 
-    /// Creates the stream with the source's first shards, record size and retention.
+    /// Creates the stream with the source's first shards, record size, retention and master key.
     async fn create(&self, source: &Source, wanted: &Summary) -> anyhow::Result<()> {
         let stream = &self.stream;
         let mut request = json!({"ShardCount": initial_count(&source.shards().await?)});
@@ -101,6 +112,36 @@ impl Target {
             let request = json!({"RetentionPeriodHours": wanted.retention_hours});
             stream.call("IncreaseStreamRetentionPeriod", request).await?;
         }
+        match &wanted.key_id {
+            Some(key_id) if !self.allows_unencrypted => self.encrypt(key_id).await,
+            _ => Ok(()),
+        }
+    }
+
+    /// It does not retry, because the target may never have this key. [`Self::check_encryption`] decides afterwards.
+    async fn encrypt(&self, key_id: &str) -> anyhow::Result<()> {
+        let endpoint = &self.stream.endpoint;
+        self.wait_until_active().await?;
+        let request = json!({"StreamName": self.stream.name, "EncryptionType": "KMS", "KeyId": key_id});
+        let started = endpoint.attempt::<IgnoredAny>("StartStreamEncryption", request.to_string().into(), None).await;
+        if let Err(error) = started {
+            tracing::warn!(key_id, %error, "cannot encrypt the target with the source's master key");
+        }
+        if self.wait_until_active().await?.key_id.is_some() && !endpoint.is_anabranch.get() {
+            sleep(AWS_ENCRYPTION_DELAY).await;
+        }
+        Ok(())
+    }
+
+    /// Fails if the stream would store the records of an encrypted source in the clear.
+    pub async fn check_encryption(&self) -> anyhow::Result<()> {
+        let is_encrypted = self.stream.summary.borrow().key_id.is_some();
+        ensure!(
+            self.allows_unencrypted || is_encrypted || self.wait_until_active().await?.key_id.is_some(),
+            "the source has encrypted records, but the target stream {} is not encrypted. Call StartStreamEncryption on \
+             it and run the command again, or add --allow-unencrypted",
+            self.stream.name
+        );
         Ok(())
     }
 
@@ -248,8 +289,11 @@ impl Target {
         Ok(())
     }
 
-    /// Raises the stream's maximum record size if a record needs that.
+    /// Checks the stream's encryption, and raises its maximum record size, if a record needs that.
     pub async fn admit(&self, records: &[Record]) -> anyhow::Result<()> {
+        if records.iter().any(|record| record.is_encrypted) {
+            self.check_encryption().await?;
+        }
         let kib = records.iter().map(Record::data_bytes).max().unwrap_or(0).div_ceil(1024) as u64;
         if kib <= self.stream.summary.borrow().record_kib_max {
             return Ok(());

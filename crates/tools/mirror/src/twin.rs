@@ -418,6 +418,7 @@ mod tests {
                 arrival_ms: 0,
                 key: Some((random.u64() % 4).to_string()),
                 base64: if random.u64() % 8 == 1 { "84mawg==" } else { "AAAA" }.into(),
+                is_encrypted: false,
             };
             let (batch, mut is_stored) = ((0..30).map(record).collect::<Vec<_>>(), [false; 30]);
             while is_stored.contains(&false) {

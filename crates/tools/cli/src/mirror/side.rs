@@ -64,7 +64,7 @@ macro_rules! side {
             pub fn stream(self, name: &str, retry_time: Duration) -> anyhow::Result<Stream> {
                 let flags = Profile { profile: self.profile, role_arn: self.role_arn, external_id: self.external_id };
                 let site = flags.site()?;
-                let urls = site.endpoint_unless(Some(&self.urls.join(","))).ok_or(NoEndpoint($side))?;
+                let urls = site.endpoint_unless(Some(&self.urls.join(",")))?.ok_or(NoEndpoint($side))?;
                 let mut client = ClientConfig::from_env(urls.split(',').map(str::trim))?;
                 client.tls_server_name.take_if(|_| !self.uses_variables);
                 client.ca_file = self.ca_file.or(client.ca_file);

@@ -36,7 +36,7 @@ pub(super) fn write_members(file: &File, shard: &str, records: Vec<Record>) -> a
     loop {
         text.clear();
         while text.len() < MEMBER_BYTES
-            && let Some(Record { number, arrival_ms, key, base64 }) = records.next()
+            && let Some(Record { number, arrival_ms, key, base64, .. }) = records.next()
         {
             let line = Line {
                 shard_id: shard.into(),
@@ -140,7 +140,13 @@ impl Lines {
             self.last.clone_from(&line.sequence_number);
             let arrival_ms = millis(parse_time(&line.arrival).context("invalid arrival")?);
             let base64 = line.data_base64.into_owned().into();
-            records.push(Record { number: line.sequence_number, arrival_ms, key: line.partition_key, base64 });
+            records.push(Record {
+                number: line.sequence_number,
+                arrival_ms,
+                key: line.partition_key,
+                base64,
+                is_encrypted: false,
+            });
             self.count += 1;
             bytes += text.len();
             text.clear();
@@ -157,7 +163,13 @@ mod tests {
     #[test]
     fn a_flipped_bit_costs_at_most_its_member_and_changes_no_record() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let record = |at: u64| Record { number: at.to_string(), arrival_ms: at, key: None, base64: "AAAA".into() };
+        let record = |at: u64| Record {
+            number: at.to_string(),
+            arrival_ms: at,
+            key: None,
+            base64: "AAAA".into(),
+            is_encrypted: false,
+        };
         let records: Vec<Record> = (0..15).map(record).collect();
         let mut ends = Vec::new();
         for member in records.chunks(3) {

@@ -8,7 +8,6 @@ use crate::record::{BATCH_RECORDS_MAX, Record, order, rfc3339};
 use crate::source::Pages;
 use crate::state::{CopyProgress, Entry, State, scan};
 use crate::stream::{Shards, Stream};
-use anabranch_types::HashKeyRange;
 use anyhow::{Context, ensure};
 use futures::{StreamExt, TryStreamExt};
 use std::collections::BTreeMap;
@@ -221,5 +220,5 @@ fn after(number: Option<String>, part: Option<u64>) -> Checkpoint {
 
 fn last_part(record: &Record) -> Option<u64> {
     let data = base64_simd::STANDARD.decode_to_vec(&record.base64).ok()?;
-    Some(anabranch_client::unpack_aggregate(&data.into(), HashKeyRange::FULL)?.last()?.index)
+    Some(anabranch_client::unpack_aggregate(&data.into())?.last()?.index)
 }
