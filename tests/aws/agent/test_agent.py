@@ -71,7 +71,7 @@ def a_restart_after_a_clean_stop_sends_each_new_line_once(node, client, stream, 
 def flows_convert_their_files_and_report_bad_lines(node, client, stream, new_name, tmp_path):
     traces = new_name()
     client.create_stream(StreamName=traces, ShardCount=2)
-    (tmp_path / "a.csv").write_bytes(b'\xef\xbb\xbfid,note\r\n1,"a, ""b""\r\nc"\r\n2,"stray\r\n3,"d"\r\n')
+    (tmp_path / "a.csv").write_bytes(b'\xef\xbb\xbfid,note\r\n1,"a, ""b""\r\nc"\r\n2,"stray\r\n3,"d",e\r\n')
     (tmp_path / "traces").mkdir()
     (tmp_path / "traces/b.log").write_text("E1 failed:\n  at main\nE2 ok\n")
     to_json = [{"optionName": "CSVTOJSON", "customFieldNames": ["id", "note"]}]
@@ -81,28 +81,18 @@ def flows_convert_their_files_and_report_bad_lines(node, client, stream, new_nam
         _flow(tmp_path / "traces/*", traces, multiLineStartPattern=r"E\d", dataProcessingOptions=joined),
     ]
     with Agent(tmp_path, node.api, flows) as agent:
-        agent.wait_until_sent(4)
-        assert agent.metric("records_skipped_total", 'reason="invalid_csv"') == 1
+        agent.wait_until_sent(5)
+        assert agent.metric("records_altered_total", 'reason="invalid_csv"') == 1
         agent.stop()
     assert 'a.csv" line=4' in agent.log()
-    assert sorted(_data(client, stream)) == [b'{"id":"1","note":"a, \\"b\\"\\r\\nc"}\n', b'{"id":"3","note":"d"}\n']
+    assert sorted(_data(client, stream)) == [
+        b'{"_unparsed":"2,\\"stray","_reason":"invalid_csv"}\n',
+        b'{"id":"1","note":"a, \\"b\\"\\r\\nc"}\n',
+        b'{"id":"3","note":"d","_extra":["e"]}\n',
+    ]
     expected = [{"metadata": {"host": "web1"}, "data": data} for data in ["E1 failed:at main", "E2 ok"]]
     assert [json.loads(data) for data in sorted(_data(client, traces))] == expected
     client.delete_stream(StreamName=traces)
-
-
-def a_line_of_a_gigabyte_is_truncated_in_bounded_memory(node, client, stream, tmp_path):
-    live = tmp_path / "app.log"
-    live.write_bytes(b"first\nlong")
-    os.truncate(live, 2**30)
-    _append(live, b"\nlast\n")
-    with Agent(tmp_path, node.api, [_flow(live, stream)]) as agent:
-        agent.wait_until_sent(3)
-        assert agent.metric("records_altered_total", 'reason="too_large"') == 1
-        assert agent.memory()[2] < 150 * 2**20
-        agent.stop()
-    assert 'app.log" line=2' in agent.log()
-    assert sorted(_data(client, stream)) == [b"first\n", b"last\n", b"long".ljust(2**20 - 33, b"\0") + b"\n"]
 
 
 def nothing_is_checkpointed_or_lost_while_the_cluster_is_unreachable(start_node, tmp_path):

@@ -57,13 +57,14 @@ def more_files_than_descriptors_keep_their_lines_in_order(node, client, new_name
     client.delete_stream(StreamName=stream)
 
 
-def skipped_lines_are_all_counted_and_only_some_are_logged(node, stream, tmp_path):
+def a_flow_can_skip_unmatched_lines_which_are_counted_and_not_logged(node, client, stream, tmp_path):
     (tmp_path / "app.log").write_text("noise\n" * 5_000)
     syslog = [{"optionName": "LOGTOJSON", "logFormat": "SYSLOG"}]
-    with Agent(tmp_path, node.api, [_flow(tmp_path / "app.log", stream, dataProcessingOptions=syslog)]) as agent:
+    flow = _flow(tmp_path / "app.log", stream, dataProcessingOptions=syslog, skipUnmatchedLines=True)
+    with Agent(tmp_path, node.api, [flow]) as agent:
         agent.wait_until(lambda: agent.metric("records_skipped_total") == 5_000)
         agent.stop()
-    assert 1 <= agent.log().count("skipped a record") < 100
+    assert "WARN" not in agent.log() and not _records(client, stream)
 
 
 def lines_are_sent_while_the_checkpoints_cannot_be_saved(node, client, stream, tmp_path):

@@ -55,24 +55,24 @@ def a_profile_replaces_the_key_in_the_configuration(node, stream, tmp_path, monk
 
 
 def the_endpoint_of_aws_tools_gets_a_warning_if_the_configuration_has_another(node, tmp_path, monkeypatch):
-    agent, warning = Agent(tmp_path, node.api, _flows(tmp_path / "app.log")), "ignores AWS_ENDPOINT_URL_KINESIS="
+    agent, warning = Agent(tmp_path, node.api, _flows(tmp_path / "app.log")), "AWS_ENDPOINT_URL_KINESIS is"
     monkeypatch.setenv("AWS_ENDPOINT_URL_KINESIS", f"{node.api}/")
     assert warning not in agent.run("--check").stdout
     monkeypatch.setenv("AWS_ENDPOINT_URL_KINESIS", node.tls)
-    assert f"uses {node.api} and {warning}{node.tls}" in agent.run("--check").stdout
+    assert f"{warning} {node.tls}, but this command uses {node.api}" in agent.run("--check").stdout
     assert warning not in agent.run("--check", "--endpoint", node.api).stdout
     with agent:
         agent.stop()
     assert warning in agent.log()
 
 
-def a_pattern_without_files_and_an_edit_that_starts_a_new_flow_are_logged(node, tmp_path):
+def a_pattern_without_files_and_an_edit_of_the_stream_are_logged(node, tmp_path):
     with Agent(tmp_path, node.api, _flows(tmp_path / "app.log")) as agent:
         agent.stop()
     assert "no file matches the filePattern" in agent.log() and "WARN" not in agent.log()
     (tmp_path / "app.log").write_text("written between the two starts\n")
     for _ in range(2):
-        with Agent(tmp_path, node.api, _flows(tmp_path / "app.log*")) as agent:
+        with Agent(tmp_path, node.api, _flows(tmp_path / "app.log", "other")) as agent:
             agent.stop()
         assert agent.log().count(f'earlier="logs:{tmp_path}/app.log"') == 1
     assert agent.log().count("does not send its existing lines") == 1

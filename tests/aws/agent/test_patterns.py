@@ -24,11 +24,14 @@ def a_hostile_record_is_counted_and_logged_and_the_next_one_is_converted(node, c
     log.write_text("a" * 60 + "!\n" + "db-1.eu\tZoë42\n", encoding="utf-8")
     options = _log_to_json(r"((?:[\w-.]|(?=a)a)+)\h(.{3})(\p{Digit}+)", "host", "name", "id")
     with Agent(tmp_path, node.api, [_flow(log, stream, dataProcessingOptions=options)]) as agent:
-        agent.wait_until_sent(1)
-        assert agent.metric("records_skipped_total", "match_abandoned") == agent.metric("matches_abandoned_total") == 1
+        agent.wait_until_sent(2)
+        assert agent.metric("records_altered_total", "match_abandoned") == agent.metric("matches_abandoned_total") == 1
         agent.stop()
     assert re.search("WARN .* took too long.* line=1", agent.log()) and "ERROR" not in agent.log()
-    assert [json.loads(data) for data in _data(client, stream)] == [{"host": "db-1.eu", "name": "Zoë", "id": "42"}]
+    assert [json.loads(data) for data in _data(client, stream)] == [
+        {"_unparsed": "a" * 60 + "!", "_reason": "match_abandoned"},
+        {"host": "db-1.eu", "name": "Zoë", "id": "42"},
+    ]
 
 
 def a_start_pattern_keeps_hostile_lines_and_invalid_utf8_whole(node, client, stream, tmp_path):
@@ -54,12 +57,12 @@ def the_check_names_a_rejected_construct_and_warns_of_rust_syntax(tmp_path):
     assert accepted.returncode == 0 and re.search("matchPattern .*`.:alpha:.`", accepted.stdout + accepted.stderr)
 
 
-def filtered_lines_cause_few_warnings_and_a_summary_of_the_rest(node, stream, tmp_path):
+def unmatched_lines_cause_few_warnings_and_a_summary_of_the_rest(node, stream, tmp_path):
     log = tmp_path / "app.log"
     log.write_text("noise\n" * 5_000 + "keep 1\n")
     flow = _flow(log, stream, dataProcessingOptions=_log_to_json(r"keep (\d)", "id"))
     with Agent(tmp_path, node.api, [flow]) as agent:
-        agent.wait_until_sent(1)
+        agent.wait_until_sent(5_001)
         agent.stop()
     warnings = [line for line in agent.log().splitlines() if "does not match" in line]
     summarised = [int(count) for count in re.findall(r"suppressed similar log lines lines=(\d+)", agent.log())]

@@ -1,10 +1,10 @@
 //! Runs all flows and saves their checkpoints.
 
 use crate::checkpoints::{CheckpointError, Checkpoints};
-use crate::config::{Config, FlowConfig};
+use crate::config::Config;
 use crate::descriptors::Descriptors;
 use crate::flow::{Flow, Shared};
-use crate::metrics;
+use crate::{inheritance, metrics};
 use anabranch_client::{Client, ErrorKind, Producer, ProducerConfig, Retry};
 use anabranch_runtime::blocking;
 use futures::future::LocalBoxFuture;
@@ -66,18 +66,22 @@ impl Agent {
     pub fn open(config: Config) -> LocalBoxFuture<'static, Result<Self, AgentError>> {
         Box::pin(async move {
             blocking(move || {
-                let checkpoints = Checkpoints::open(&config.checkpoint_file)?;
-                report_replaced_flows(&config.flows, &checkpoints);
+                let mut checkpoints = Checkpoints::open(&config.checkpoint_file)?;
+                let positions = inheritance::positions(&config.flows, &mut checkpoints);
                 let producers =
                     producers(&config.client, config.flows.iter().map(|flow| flow.stream.as_str()).collect());
                 let descriptors = Descriptors::of_process(config.flows.len());
                 let key_seed = checkpoints.key_seed();
-                let shared =
-                    Shared { descriptors, key_seed, saved_at: checkpoints.saved_at(), save_wanted: Arc::default() };
-                let flows = config.flows.into_iter().map(|flow| {
-                    let stored = checkpoints.get(&flow.id());
+                let shared = Shared {
+                    client: config.client.clone(),
+                    descriptors,
+                    key_seed,
+                    saved_at: checkpoints.saved_at(),
+                    save_wanted: Arc::default(),
+                };
+                let flows = config.flows.into_iter().zip(positions).map(|(flow, positions)| {
                     let producer = producers[flow.stream.as_str()].clone();
-                    Flow::open(flow, stored.map(<[_]>::to_vec), producer, shared.clone()).map(Arc::new)
+                    Flow::open(flow, positions, producer, shared.clone()).map(Arc::new)
                 });
                 let agent = Agent {
                     client: config.client,
@@ -177,24 +181,6 @@ async fn verify_endpoint(client: &Client) -> Infallible {
         sleep(VERIFY_PAUSE).await;
     }
     std::future::pending().await
-}
-
-/// An edit of a flow's pattern or stream creates a new flow, which skips or repeats lines of the old one.
-fn report_replaced_flows(flows: &[FlowConfig], checkpoints: &Checkpoints) {
-    let configured: HashSet<_> = flows.iter().map(FlowConfig::id).collect();
-    for flow in flows.iter().filter(|flow| checkpoints.get(&flow.id()).is_none()) {
-        let is_similar =
-            |(stream, path): (&str, &str)| stream == flow.stream.as_str() || flow.path.to_string_lossy() == path;
-        let is_replaced = |id: &&str| !configured.contains(*id) && id.split_once(':').is_some_and(is_similar);
-        for earlier in checkpoints.flows().filter(is_replaced) {
-            tracing::warn!(
-                flow = flow.id(),
-                earlier,
-                "a new flow starts at its initialPosition, and not where the earlier flow stopped; \
-                 to send the lines in between, configure the earlier flow again"
-            );
-        }
-    }
 }
 
 fn producers(client: &Client, streams: HashSet<&str>) -> HashMap<String, Producer> {

@@ -7,18 +7,19 @@ pub(crate) use delimited::{Delimited, Quotes, quotes};
 pub(crate) use log_format::{LOG_FORMATS, LogParser};
 
 use crate::java_regex::Abandoned;
-use crate::splitter::Record;
+use crate::splitter::{Record, character_start};
 use anabranch_types::Timestamp;
 use serde_json::Value;
 use std::borrow::Cow;
+use std::ops::Range;
 
-/// The largest record that every stream accepts: 1 MiB, less the partition key.
-pub(crate) const RECORD_BYTES_MAX: usize = (1 << 20) - 32;
+/// A piece of this size can be too large only through its flow's options, so it is not cut further.
+const PIECE_BYTES_MIN: usize = 1024;
 
-/// Why a record is not sent, or not sent in full.
+/// Why a record is not sent as it was written, or as its converters should make it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Problem {
-    #[error("the record exceeds 1 MiB")]
+    #[error("the record exceeds the stream's maximum record size, so it was sent in pieces")]
     TooLarge,
     #[error("the record does not match the logFormat or matchPattern")]
     NoMatch,
@@ -95,49 +96,83 @@ type Fields<'a> = Vec<(&'a str, Value)>;
 #[derive(Debug)]
 pub(crate) struct Pipeline {
     pub converters: Vec<Converter>,
-    /// Ends a truncated record. It is shorter than [`RECORD_BYTES_MAX`].
-    pub terminator: Vec<u8>,
+    pub skips_unmatched: bool,
+}
+
+/// The data of one stream record.
+#[derive(Debug)]
+pub(crate) struct Piece {
+    pub data: Vec<u8>,
+    /// Its part of the record's text. `None` if it has all of it.
+    pub range: Option<Range<usize>>,
 }
 
 impl Pipeline {
-    /// Returns the data to send, or `None` for a blank CSV line. Adds to `notes` what was altered on the way.
+    /// Returns the pieces of at most `bytes_max` to send: normally one, and none for a blank CSV line. Adds to `notes`
+    /// what was altered on the way.
     ///
     /// # Errors
-    /// The reason why the record cannot be sent.
+    /// The reason why the configuration skips the record.
     pub fn convert(
         &mut self,
         record: Record,
+        bytes_max: usize,
         now: Timestamp,
         notes: &mut Vec<Problem>,
-    ) -> Result<Option<Vec<u8>>, Problem> {
-        // Truncated JSON is useless, and the fields of a truncated line are misleading.
-        let produces_json = self.converters.iter().any(|converter| matches!(converter, Converter::Json { .. }));
-        let mut data = record.data;
-        if record.truncated && produces_json {
-            return Err(Problem::TooLarge);
-        } else if !record.truncated && !data.ends_with(b"\n") {
-            data.push(b'\n');
+    ) -> Result<Vec<Piece>, Problem> {
+        let mut text = record.data;
+        if !record.is_cut && !text.ends_with(b"\n") {
+            text.push(b'\n');
         }
-        for converter in &mut self.converters {
-            let Some(converted) = converter.convert(&data, now, notes)? else { return Ok(None) };
-            data = converted;
-        }
-        if record.truncated || data.len() > RECORD_BYTES_MAX {
-            if produces_json {
-                return Err(Problem::TooLarge);
+
+        // A piece of JSON would be invalid, so the text is cut before it becomes JSON.
+        let plain = self.converters.iter().take_while(|converter| !matches!(converter, Converter::Json { .. })).count();
+        let (before, after) = self.converters.split_at_mut(plain);
+        let Some(text) = apply(before, text.into(), false, now, notes) else { return Ok(Vec::new()) };
+
+        let mut pieces = Vec::new();
+        let mut ranges = Vec::from_iter(Some(0..text.len()));
+        while let Some(range) = ranges.pop() {
+            let is_whole = range.len() == text.len();
+            let is_piece = !is_whole || record.is_cut || record.is_rest;
+            let mut found = Vec::from_iter(is_piece.then_some(Problem::TooLarge));
+            let Some(data) = apply(after, text[range.clone()].into(), is_piece, now, &mut found) else { continue };
+            if self.skips_unmatched && found.contains(&Problem::NoMatch) {
+                return Err(Problem::NoMatch);
             }
-            data.truncate(RECORD_BYTES_MAX - self.terminator.len());
-            data.extend(&self.terminator);
-            notes.push(Problem::TooLarge);
+            if data.len() > bytes_max && range.len() > PIECE_BYTES_MIN {
+                let middle = character_start(&text, range.start.midpoint(range.end));
+                ranges.extend([middle..range.end, range.start..middle]);
+                continue;
+            }
+
+            found.retain(|problem| !notes.contains(problem));
+            notes.extend(found);
+            pieces.push(Piece { data: data.into_owned(), range: (!is_whole).then_some(range) });
         }
-        Ok(Some(data))
+        Ok(pieces)
     }
 }
 
+/// Returns `None` for a blank CSV line.
+fn apply<'a>(
+    converters: &mut [Converter],
+    mut data: Cow<'a, [u8]>,
+    mut is_piece: bool,
+    now: Timestamp,
+    notes: &mut Vec<Problem>,
+) -> Option<Cow<'a, [u8]>> {
+    for converter in converters {
+        data = converter.convert(&data, std::mem::take(&mut is_piece), now, notes)?.into();
+    }
+    Some(data)
+}
+
 impl Converter {
-    fn convert(&mut self, data: &[u8], now: Timestamp, notes: &mut Vec<Problem>) -> Result<Option<Vec<u8>>, Problem> {
-        let content = without_line_end(data);
-        Ok(match self {
+    fn convert(&mut self, data: &[u8], is_piece: bool, now: Timestamp, notes: &mut Vec<Problem>) -> Option<Vec<u8>> {
+        // The line end marks the last piece.
+        let content = if is_piece { data } else { without_line_end(data) };
+        match self {
             Converter::SingleLine { trim, separator } => Some(single_line(content, *trim, separator)),
             Converter::Brackets => Some([b"{", data, b"}"].concat()),
             Converter::Json { source: JsonSource::Csv(_), .. } if content.is_empty() => None,
@@ -146,18 +181,28 @@ impl Converter {
                 if matches!(text, Cow::Owned(_)) {
                     notes.push(Problem::InvalidUtf8);
                 }
-                let fields = match source {
-                    JsonSource::Csv(csv) => csv.parse(&text, notes)?,
-                    JsonSource::Log(parser) => parser.parse(&text)?,
+                let parsed = match source {
                     JsonSource::Metadata { metadata, timestamp } => {
                         let stamp = timestamp.then(|| ("ts", Value::from(now.to_rfc3339())));
-                        stamp.into_iter().chain([("metadata", metadata.clone()), ("data", text.into())]).collect()
+                        Ok(stamp
+                            .into_iter()
+                            .chain([("metadata", metadata.clone()), ("data", (*text).into())])
+                            .collect())
                     }
+                    // The fields of a piece would be misleading.
+                    _ if is_piece => return Some(json_line(unparsed(&text, Problem::TooLarge), *pretty)),
+                    JsonSource::Csv(csv) => csv.parse(&text, notes),
+                    JsonSource::Log(parser) => parser.parse(&text),
                 };
-                Some(json_line(fields, *pretty))
+                let fields = parsed.inspect_err(|problem| notes.push(*problem));
+                Some(json_line(fields.unwrap_or_else(|problem| unparsed(&text, problem)), *pretty))
             }
-        })
+        }
     }
+}
+
+fn unparsed(text: &str, problem: Problem) -> Fields<'static> {
+    vec![("_unparsed", text.into()), ("_reason", problem.label().into())]
 }
 
 /// Removes one trailing LF or CRLF.

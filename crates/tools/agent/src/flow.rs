@@ -2,11 +2,13 @@
 
 use crate::AgentError;
 use crate::config::{FlowConfig, PartitionKeys};
-use crate::convert::{Pipeline, Problem};
+use crate::convert::{Piece, Pipeline, Problem};
 use crate::descriptors::Descriptors;
+use crate::inheritance::Positions;
 use crate::metrics::FlowMetrics;
-use crate::tracker::{Batch, FileCheckpoint, Settings, Tracker};
-use anabranch_client::{Producer, Receipt, UserRecord, Writer};
+use crate::record_size::RecordSize;
+use crate::tracker::{Batch, Entry, FileCheckpoint, Settings, Tracker};
+use anabranch_client::{Client, Producer, Receipt, UserRecord, Writer};
 use anabranch_runtime::{Clock, SystemClock, blocking};
 use md5::{Digest, Md5};
 use parking_lot::Mutex;
@@ -24,6 +26,7 @@ const READS_IN_FLIGHT_MAX: usize = 32;
 /// What all flows of an agent use.
 #[derive(Clone)]
 pub(crate) struct Shared {
+    pub client: Client,
     pub descriptors: Descriptors,
     /// Gives equally named files of different agents different partition keys.
     pub key_seed: u32,
@@ -36,8 +39,10 @@ pub(crate) struct Shared {
 /// One running flow.
 pub(crate) struct Flow {
     pub id: String,
-    /// Locked only on blocking threads.
-    reader: Mutex<Reader>,
+    stream: String,
+    /// These two are locked only on blocking threads.
+    tracker: Mutex<Tracker>,
+    pipeline: Mutex<Pipeline>,
     acknowledged_batches: AtomicU64,
     saves: watch::Sender<Saves>,
     writers: Mutex<HashMap<u128, Writer>>,
@@ -49,11 +54,6 @@ pub(crate) struct Flow {
     shared: Shared,
 }
 
-struct Reader {
-    tracker: Tracker,
-    pipeline: Pipeline,
-}
-
 /// The numbers of the flow's last checkpoints.
 #[derive(Clone, Copy, Default)]
 struct Saves {
@@ -61,10 +61,8 @@ struct Saves {
     succeeded: u64,
 }
 
-/// The converted records of one read, each with its writer and number.
 struct Read {
-    records: Vec<(u128, u64, UserRecord)>,
-    batches: u64,
+    batches: Vec<Batch>,
     /// The number of the checkpoint that covers the records.
     checkpoint: u64,
 }
@@ -79,7 +77,7 @@ impl Flow {
     /// Scans the flow's directory. It blocks.
     pub fn open(
         config: FlowConfig,
-        stored: Option<Vec<FileCheckpoint>>,
+        positions: Positions,
         producer: Producer,
         shared: Shared,
     ) -> Result<Self, AgentError> {
@@ -97,7 +95,8 @@ impl Flow {
             descriptors: shared.descriptors.clone(),
             saved_at: shared.saved_at,
         };
-        let mut tracker = Tracker::new(settings, stored, clock.monotonic());
+        let mut tracker = Tracker::new(settings, positions.files, clock.monotonic());
+        tracker.apply_initial_position_to(positions.unfollowed);
         tracker.watch(clock.monotonic());
         if let Some(error) = tracker.first_scan_error() {
             return Err(AgentError::FirstScan(error.clone()));
@@ -107,7 +106,9 @@ impl Flow {
         }
         Ok(Flow {
             id,
-            reader: Mutex::new(Reader { tracker, pipeline: config.pipeline }),
+            stream: config.stream.as_str().to_owned(),
+            tracker: Mutex::new(tracker),
+            pipeline: Mutex::new(config.pipeline),
             acknowledged_batches: AtomicU64::new(0),
             saves: watch::Sender::default(),
             writers: Mutex::default(),
@@ -122,7 +123,7 @@ impl Flow {
 
     /// Updates the gauges and returns the next checkpoint and its number. Report its fate to [`Self::saved`]. It blocks.
     pub fn checkpoint(&self) -> Option<(u64, Vec<FileCheckpoint>)> {
-        let tracker = &mut self.reader.lock().tracker;
+        let mut tracker = self.tracker.lock();
         tracker.acknowledge(self.acknowledged_batches.load(Ordering::Acquire));
         self.metrics.files(tracker.status());
         self.metrics.writes_failing(self.producer.metrics().last_error.is_some());
@@ -174,11 +175,19 @@ impl Flow {
     }
 
     async fn submit(
-        &self,
+        self: &Arc<Self>,
         mut reads: mpsc::Receiver<Read>,
         submitted: mpsc::Sender<Submitted>,
     ) -> Result<(), AgentError> {
-        while let Some(Read { records, batches, checkpoint }) = reads.recv().await {
+        let mut record_size = RecordSize::new(&self.shared.client, &self.stream);
+        while let Some(Read { batches: read, checkpoint }) = reads.recv().await {
+            let batches = read.len() as u64;
+            let lengths = read.iter().flat_map(|batch| &batch.entries).map(|entry| entry.record.data.len());
+            let longest = lengths.max().unwrap_or(0);
+            let bytes_max = record_size.limit_for(longest).await;
+            let flow = Arc::clone(self);
+            let records = blocking(move || flow.convert(read, bytes_max)).await?;
+
             // Without the checkpoint, a restart could give the same writer and number to another record.
             let identified = !records.is_empty() && self.wait_for_save(checkpoint).await;
             let mut receipts = Vec::with_capacity(records.len());
@@ -225,61 +234,57 @@ impl Flow {
     }
 
     fn poll(&self, wants_records: bool) -> Option<Read> {
-        let mut reader = self.reader.lock();
-        reader.tracker.acknowledge(self.acknowledged_batches.load(Ordering::Acquire));
-        reader.tracker.watch(self.clock.monotonic());
-        let batches = wants_records.then(|| reader.tracker.next_batches(self.clock.monotonic()))?;
+        let mut tracker = self.tracker.lock();
+        tracker.acknowledge(self.acknowledged_batches.load(Ordering::Acquire));
+        tracker.watch(self.clock.monotonic());
+        let batches = wants_records.then(|| tracker.next_batches(self.clock.monotonic()))?;
         let checkpoint = batches.iter().map(|batch| batch.checkpoint).max()?;
-        let mut read = Read { records: Vec::new(), batches: batches.len() as u64, checkpoint };
-        for batch in batches {
-            self.convert(&mut reader.pipeline, batch, &mut read.records);
-        }
-        Some(read)
+        Some(Read { batches, checkpoint })
     }
 
-    fn convert(&self, pipeline: &mut Pipeline, batch: Batch, records: &mut Vec<(u128, u64, UserRecord)>) {
-        let file = batch.path;
+    /// Returns the records to send, each with its writer and number.
+    fn convert(&self, batches: Vec<Batch>, bytes_max: usize) -> Vec<(u128, u64, UserRecord)> {
+        let mut pipeline = self.pipeline.lock();
+        let mut records = Vec::new();
         let now = self.clock.wall();
-        let skip = |line: u64, problem: Problem| {
-            tracing::warn!(?file, line, "skipped a record: {problem}");
-            self.metrics.skipped(problem);
-        };
-        if let Some(problem) = batch.skipped {
-            skip(1, problem);
-        }
-        for entry in batch.entries {
-            let line = entry.record.line;
-            let mut notes = Vec::from_iter(entry.problem);
-            let data = match pipeline.convert(entry.record, now, &mut notes) {
-                Ok(Some(data)) => data,
-                Ok(None) => continue,
-                Err(problem) => {
-                    skip(line, problem);
-                    continue;
+        for Batch { path: file, log, entries, skipped, .. } in batches {
+            if let Some(problem) = skipped {
+                tracing::warn!(?file, line = 1, "skipped a record: {problem}");
+                self.metrics.skipped(problem);
+            }
+            for Entry { record, writer, number, problem } in entries {
+                let line = record.line;
+                let mut notes = Vec::from_iter(problem);
+                let converted = pipeline.convert(record, bytes_max, now, &mut notes);
+                let Ok(pieces) = converted.inspect_err(|problem| self.metrics.skipped(*problem)) else { continue };
+
+                // One key keeps the pieces of a record in order.
+                let keys = if notes.contains(&Problem::TooLarge) { PartitionKeys::File } else { self.partition_keys };
+                for problem in notes {
+                    self.metrics.altered(problem);
+                    tracing::warn!(?file, line, "sent a bad record: {problem}");
                 }
-            };
-            for problem in notes {
-                self.metrics.altered(problem);
-                match problem {
-                    Problem::TooLarge => tracing::warn!(?file, line, "truncated a record: {problem}"),
-                    _ => tracing::warn!(?file, line, "sent a bad record: {problem}"),
+                for Piece { data, range } in pieces {
+                    // A resend can be cut elsewhere, so only an equal piece may have the same identity.
+                    let writer = range.map_or(writer, |range| {
+                        md5(&[&writer.to_be_bytes(), &range.start.to_be_bytes(), &range.end.to_be_bytes()])
+                    });
+                    // A resend must get the same key, or it could reach another shard.
+                    let key = match keys {
+                        PartitionKeys::Random => {
+                            format!("{:016x}", md5(&[&writer.to_be_bytes(), &number.to_be_bytes()]) as u64)
+                        }
+                        PartitionKeys::Deterministic => format!("{:032x}", md5(&[&data])),
+                        PartitionKeys::File => {
+                            let seed = self.shared.key_seed.to_be_bytes();
+                            format!("{:032x}", md5(&[&seed, self.id.as_bytes(), log.as_bytes()]))
+                        }
+                    };
+                    records.push((writer, number, UserRecord::new(key, data)));
                 }
             }
-            // A resend must get the same key, or it could reach another shard.
-            let key = match self.partition_keys {
-                PartitionKeys::Random => {
-                    format!("{:016x}", md5(&[&entry.writer.to_be_bytes(), &entry.number.to_be_bytes()]) as u64)
-                }
-                PartitionKeys::Deterministic => format!("{:032x}", md5(&[&data])),
-                PartitionKeys::File => {
-                    format!(
-                        "{:032x}",
-                        md5(&[&self.shared.key_seed.to_be_bytes(), self.id.as_bytes(), batch.log.as_bytes()])
-                    )
-                }
-            };
-            records.push((entry.writer, entry.number, UserRecord::new(key, data)));
         }
+        records
     }
 }
 

@@ -12,12 +12,14 @@ mod content;
 mod convert;
 mod descriptors;
 mod flow;
+mod inheritance;
 mod java_regex;
 mod listing;
 mod metrics;
 mod metrics_endpoint;
 mod names;
 mod pattern;
+mod record_size;
 mod splitter;
 mod tracker;
 

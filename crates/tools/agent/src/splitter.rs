@@ -52,22 +52,26 @@ pub(crate) enum State {
     /// A record starts here.
     #[default]
     Record,
-    /// The rest of an oversized line is skipped.
-    SkipLine,
-    /// The remaining lines of an oversized multi-line record are skipped.
-    SkipRecord,
+    /// An oversized line continues here.
+    #[serde(rename = "skip_line")]
+    InLine,
+    /// An oversized multi-line record may continue with the line that starts here.
+    #[serde(rename = "skip_record")]
+    InRecord,
     /// The rest of the file is skipped.
     Finished,
 }
 
-/// One record of a file.
+/// One record of a file, or a part of an oversized one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Record {
     /// The number of its first line, from 1.
     pub line: u64,
     pub data: Vec<u8>,
-    /// Whether `data` is only the start of an oversized record.
-    pub truncated: bool,
+    /// Whether it ends at the size limit, so that another part follows.
+    pub is_cut: bool,
+    /// Whether it follows such a part.
+    pub is_rest: bool,
 }
 
 /// The rules that split the files of one flow.
@@ -102,11 +106,12 @@ impl Splitter {
                 Step::Emit(Span { len, cut }) => {
                     let state = match (cut, input[..len].ends_with(b"\n")) {
                         (false, _) => State::Record,
-                        (true, false) => State::SkipLine,
-                        (true, true) => State::SkipRecord,
+                        (true, false) => State::InLine,
+                        (true, true) => State::InRecord,
                     };
                     let line = cursor.lines.saturating_add(1);
-                    (len, state, Some(Record { line, data: input[..len].to_vec(), truncated: cut }))
+                    let is_rest = cursor.state != State::Record;
+                    (len, state, Some(Record { line, data: input[..len].to_vec(), is_cut: cut, is_rest }))
                 }
             };
             let (consumed, rest) = input.split_at(len);
@@ -122,16 +127,20 @@ impl Splitter {
     fn step(&self, cursor: &Cursor, input: &[u8], end: End) -> Option<Step> {
         let first = *input.first()?;
         let in_header = cursor.lines < self.header_lines;
+        let is_multi_line = matches!(self.framing, Framing::StartPattern(_));
         Some(match cursor.state {
             State::Finished => return None,
-            State::SkipLine => match memchr::memchr(b'\n', input) {
-                None => Step::Skip(input.len(), State::SkipLine),
-                Some(at) => Step::Skip(at + 1, if in_header { State::Record } else { State::SkipRecord }),
+            State::InLine if in_header => match memchr::memchr(b'\n', input) {
+                None => Step::Skip(input.len(), State::InLine),
+                Some(at) => Step::Skip(at + 1, State::Record),
             },
-            State::SkipRecord if !matches!(self.framing, Framing::StartPattern(_)) => Step::Skip(0, State::Record),
-            State::SkipRecord => match self.line(input, end)? {
-                line if self.ends_record(&input[..line.len]) => Step::Skip(0, State::Record),
-                line => Step::Skip(line.len, if line.cut { State::SkipLine } else { State::SkipRecord }),
+            State::InRecord if !is_multi_line => Step::Skip(0, State::Record),
+            State::InLine | State::InRecord => match self.line(input, end)? {
+                line if cursor.state == State::InRecord && self.ends_record(&input[..line.len]) => {
+                    Step::Skip(0, State::Record)
+                }
+                line if is_multi_line && !line.cut => Step::Emit(self.multi_line(line, input, end)?),
+                line => Step::Emit(line),
             },
             State::Record if cursor.offset == 0 && input.starts_with(BOM.as_bytes()) => {
                 Step::Skip(BOM.len(), State::Record)
@@ -141,7 +150,7 @@ impl Splitter {
                 Step::Skip(input.iter().take_while(|byte| **byte == 0).count(), State::Record)
             }
             State::Record => match self.line(input, end)? {
-                line if in_header => Step::Skip(line.len, if line.cut { State::SkipLine } else { State::Record }),
+                line if in_header => Step::Skip(line.len, if line.cut { State::InLine } else { State::Record }),
                 line if self.is_footer(&input[..line.len]) => Step::Skip(line.len, State::Finished),
                 line if line.cut => Step::Emit(line),
                 line => Step::Emit(match self.framing {
@@ -157,10 +166,15 @@ impl Splitter {
         let max = self.record_bytes_max;
         match memchr::memchr(b'\n', &input[..input.len().min(max)]) {
             Some(at) => Some(Span { len: at + 1, cut: false }),
-            None if input.len() > max => Some(Span { len: max, cut: true }),
+            None if input.len() > max => Some(self.cut(input)),
             None if end == End::Final && !input.is_empty() => Some(Span { len: input.len(), cut: false }),
             None => None,
         }
+    }
+
+    /// The first part of an input that exceeds the size limit.
+    fn cut(&self, input: &[u8]) -> Span {
+        Span { len: character_start(input, self.record_bytes_max), cut: true }
     }
 
     fn multi_line(&self, first: Span, input: &[u8], end: End) -> Option<Span> {
@@ -171,8 +185,8 @@ impl Splitter {
                 break;
             }
             len += line.len;
-            if len > self.record_bytes_max {
-                return Some(Span { len: self.record_bytes_max, cut: true });
+            if line.cut || len > self.record_bytes_max {
+                return Some(self.cut(input));
             }
         }
         Some(Span { len, cut: false })
@@ -192,7 +206,7 @@ impl Splitter {
                 None if end == End::Quiet && quotes(&input[len..], delimiter, true) != Quotes::Closed => break,
                 line => line?,
             };
-            if len + line.len > self.record_bytes_max {
+            if line.cut || len + line.len > self.record_bytes_max {
                 break;
             }
             state = quotes(&input[len..len + line.len], delimiter, true);
@@ -208,6 +222,11 @@ impl Splitter {
     fn is_footer(&self, line: &[u8]) -> bool {
         self.footer.as_ref().is_some_and(|footer| footer.is_match(without_line_end(line)))
     }
+}
+
+/// The start of the UTF-8 character that has the byte at `at`. In other encodings, it is at most three bytes earlier.
+pub(crate) fn character_start(text: &[u8], at: usize) -> usize {
+    (at.saturating_sub(3)..=at).rfind(|index| !matches!(text[*index], 0x80..=0xbf)).unwrap_or(at)
 }
 
 /// The number of newlines in `bytes`.

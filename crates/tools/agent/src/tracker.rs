@@ -13,6 +13,7 @@ mod successor;
 mod text;
 
 pub(crate) use saved::FileCheckpoint;
+pub(crate) use text::Entry;
 
 use crate::content::{Content, FileId, Stamp};
 use crate::convert::Problem;
@@ -27,7 +28,6 @@ use scan::Deferred;
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::path::PathBuf;
 use std::time::Duration;
-use text::Entry;
 
 /// The last multi-line record of a file is complete once the file is unchanged for this long.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -96,6 +96,8 @@ pub(crate) struct Tracker {
     settings: Settings,
     /// Set until the flow's very first scan has succeeded.
     initial: Option<InitialPosition>,
+    /// The files to which the initial position applies although the flow has stored positions.
+    unfollowed: HashSet<FileId>,
     /// Set after a restart, until a scan has found all files that are newer than the checkpoint.
     saved_at: Option<i64>,
     files: Vec<TrackedFile>,
@@ -125,6 +127,7 @@ impl Tracker {
             saved_at: settings.saved_at.filter(|_| initial.is_none()),
             settings,
             initial,
+            unfollowed: HashSet::new(),
             counter: files.len() as u64,
             files,
             in_flight: VecDeque::new(),
@@ -136,6 +139,11 @@ impl Tracker {
             lost_files: 0,
             unfinished_files: 0,
         }
+    }
+
+    /// For the existing files that an edit has added to the pattern. Call it before the first scan.
+    pub fn apply_initial_position_to(&mut self, files: HashSet<FileId>) {
+        self.unfollowed = files;
     }
 
     /// Scans the directory if it changed or a scan is due.

@@ -1,6 +1,6 @@
 //! `anabranch agent`: ship files to streams until a stop signal.
 
-use crate::args::{LogArgs, ignored_endpoint};
+use crate::args::{LogArgs, warning_of_other_cluster};
 use crate::process::raise_open_file_limit;
 use crate::profile::Profile;
 use crate::service::Service;
@@ -46,7 +46,7 @@ pub struct AgentArgs {
 pub(crate) fn run(args: AgentArgs) -> anyhow::Result<()> {
     let site = args.profile.site()?;
     let overrides = Overrides {
-        endpoint: site.endpoint_unless(args.endpoint.as_deref()).or(args.endpoint),
+        endpoint: site.endpoint_unless(args.endpoint.as_deref())?.or(args.endpoint),
         checkpoint_file: args.checkpoint_file,
         credentials: args.profile.followed_key()?,
         role: args.profile.role(),
@@ -56,9 +56,7 @@ pub(crate) fn run(args: AgentArgs) -> anyhow::Result<()> {
     let config = Config::load(&args.config, &overrides)?;
     let mut warnings = config.warnings().to_vec();
     if overrides.endpoint.is_none() {
-        site.warn_if_ignored(config.endpoints());
-        let used: Vec<_> = config.endpoints().iter().map(String::as_str).collect();
-        warnings.extend(ignored_endpoint(&used, |name| std::env::var(name).ok()));
+        warnings.extend(warning_of_other_cluster(&site, config.endpoints()));
     }
     if args.check {
         let warnings: String = warnings.iter().map(|warning| format!("warning: {warning}\n")).collect();

@@ -2,13 +2,13 @@
 
 use super::AUTOMATIC;
 use super::section::Section;
-use crate::convert::{Converter, Delimited, JsonSource, LOG_FORMATS, LogParser, Pipeline, RECORD_BYTES_MAX};
+use crate::convert::{Converter, Delimited, JsonSource, LOG_FORMATS, LogParser, Pipeline};
 use crate::java_regex::{Anchors, JavaRegex};
 use crate::pattern::FilePattern;
+use crate::record_size::ANY_STREAM_BYTES_MAX;
 use crate::splitter::{Framing, Splitter};
 use crate::tracker::InitialPosition;
 use anabranch_types::StreamName;
-use serde_json::Value;
 use std::collections::HashSet;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -20,8 +20,11 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("maxBufferSize", AUTOMATIC),
     ("publishQueueCapacity", AUTOMATIC),
     ("retry", AUTOMATIC),
+    ("truncatedRecordTerminator", "a long line is sent in pieces, and never truncated"),
     ("waitOn", AUTOMATIC),
 ];
+
+const BOOLEANS: [(&str, bool); 2] = [("true", true), ("false", false)];
 
 /// `partitionKeyOption`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -99,7 +102,7 @@ impl FlowConfig {
             framing,
             header_lines: flow.number("skipHeaderLines", 0, u32::MAX.into())?.unwrap_or(0),
             footer: regex(&mut flow, "fileFooterPattern", Anchors::Both, warnings)?,
-            record_bytes_max: RECORD_BYTES_MAX,
+            record_bytes_max: ANY_STREAM_BYTES_MAX,
         };
         let keys = [
             ("RANDOM", PartitionKeys::Random),
@@ -141,17 +144,13 @@ fn regex(
 }
 
 fn pipeline(flow: &mut Section, warnings: &mut Vec<String>) -> Result<Pipeline, String> {
-    let terminator = match flow.raw("truncatedRecordTerminator") {
-        None => b"\n".to_vec(),
-        Some(Value::String(text)) if text.len() < RECORD_BYTES_MAX => text.into_bytes(),
-        Some(_) => return Err(flow.message("truncatedRecordTerminator", "must be a string shorter than a record")),
-    };
+    let skips_unmatched = flow.choice("skipUnmatchedLines", &BOOLEANS)?.unwrap_or(false);
     let mut converters = Vec::new();
     for mut option in flow.sections("dataProcessingOptions")? {
         converters.push(converter(&mut option, warnings)?);
         option.finish(&[], warnings);
     }
-    Ok(Pipeline { converters, terminator })
+    Ok(Pipeline { converters, skips_unmatched })
 }
 
 fn converter(option: &mut Section, warnings: &mut Vec<String>) -> Result<Converter, String> {
@@ -174,7 +173,7 @@ fn converter(option: &mut Section, warnings: &mut Vec<String>) -> Result<Convert
         }
         OptionName::Metadata => JsonSource::Metadata {
             metadata: option.raw("metadata").unwrap_or_default(),
-            timestamp: option.choice("timestamp", &[("true", true), ("false", false)])?.unwrap_or(false),
+            timestamp: option.choice("timestamp", &BOOLEANS)?.unwrap_or(false),
         },
     };
     let pretty = option.choice("jsonFormat", &[("COMPACT", false), ("PRETTYPRINT", true)])?.unwrap_or(false);

@@ -18,14 +18,20 @@ pub(crate) fn flow(extra: Value) -> Result<FlowConfig, String> {
 
 #[test]
 fn every_ignored_option_is_named() {
-    let mut json =
-        with_flow(json!({"aggregatedRecordSizeBytes": 9, "skipHeaderLine": 1, "maxBufferAgeMillis": "1000"}));
+    let mut json = with_flow(
+        json!({"aggregatedRecordSizeBytes": 9, "skipHeaderLine": 1, "truncatedRecordTerminator": "\n", "maxBufferAgeMillis": "1000"}),
+    );
     json["flows"].as_array_mut().unwrap().push(json!({"filePattern": "/logs/*", "deliveryStream": "s3"}));
     (json["assumeRoleExternalId"], json["cloudwatch.emitMetrics"], json["firehose.endpoint"]) =
         (json!("role"), json!(true), json!(""));
     let config = parse(json).unwrap();
     let named: Vec<_> = config.warnings.iter().filter_map(|warning| warning.split(' ').next()).collect();
-    let in_flows = ["flows[0].aggregatedRecordSizeBytes", "flows[0].skipHeaderLine", "flows[1].deliveryStream"];
+    let in_flows = [
+        "flows[0].aggregatedRecordSizeBytes",
+        "flows[0].skipHeaderLine",
+        "flows[0].truncatedRecordTerminator",
+        "flows[1].deliveryStream",
+    ];
     assert_eq!(named, [&in_flows[..], &["assumeRoleExternalId", "cloudwatch.emitMetrics"]].concat());
     assert_eq!(config.flows.len(), 1);
 }

@@ -54,7 +54,7 @@ impl Delimited {
         if let Syntax::Csv(delimiter, _) = self.syntax { Some(delimiter) } else { None }
     }
 
-    /// As in the Kinesis Agent, missing fields and empty trailing fields are null, and extra fields are left out.
+    /// As in the Kinesis Agent, missing fields and empty trailing fields are null. Extra fields go into a list.
     pub(super) fn parse(&mut self, row: &str, notes: &mut Vec<Problem>) -> Result<Fields<'_>, Problem> {
         if row.contains('\0') {
             return Err(Problem::InvalidCsv("it contains NUL bytes; save the file as UTF-8"));
@@ -70,7 +70,12 @@ impl Delimited {
             notes.push(Problem::FieldCount { found, expected });
         }
         let mut values = values.iter().take(filled).map(|value| Value::from(String::from_utf8_lossy(value)));
-        Ok(self.names.iter().map(|name| (name.as_str(), values.next().unwrap_or(Value::Null))).collect())
+        let named = self.names.iter().map(|name| (name.as_str(), values.next().unwrap_or(Value::Null)));
+        let mut fields: Fields<'_> = named.collect();
+        if filled > expected {
+            fields.push(("_extra", values.collect()));
+        }
+        Ok(fields)
     }
 }
 

@@ -8,10 +8,18 @@ fn pipeline(options: Value) -> Pipeline {
     flow(json!({"dataProcessingOptions": options})).unwrap().pipeline
 }
 
-fn run(pipeline: &mut Pipeline, data: &[u8], truncated: bool) -> (Result<String, Problem>, Vec<Problem>) {
-    let (record, mut notes) = (Record { line: 1, data: data.to_vec(), truncated }, Vec::new());
-    let result = pipeline.convert(record, Timestamp::from_millis(86_400_007), &mut notes);
-    (result.map(|data| String::from_utf8(data.unwrap_or_default()).unwrap()), notes)
+const BYTES_MAX: usize = 10_000;
+
+/// The pieces are joined.
+fn run(pipeline: &mut Pipeline, data: &[u8], is_cut: bool) -> (Result<String, Problem>, Vec<Problem>) {
+    let (record, mut notes) = (Record { line: 1, data: data.to_vec(), is_cut, is_rest: false }, Vec::new());
+    let result = pipeline.convert(record, BYTES_MAX, Timestamp::from_millis(86_400_007), &mut notes);
+    assert!(result.iter().flatten().all(|piece| piece.data.len() <= BYTES_MAX));
+    (result.map(|pieces| pieces.into_iter().map(|piece| String::from_utf8(piece.data).unwrap()).collect()), notes)
+}
+
+fn objects(lines: &str) -> Vec<Value> {
+    serde_json::Deserializer::from_str(lines).into_iter().map(Result::unwrap).collect()
 }
 
 fn convert(option: Value, text: &str) -> Result<String, Problem> {
@@ -53,11 +61,15 @@ fn odd_csv_rows_are_reported() {
     let mut pipeline = pipeline(json!([csv(",")]));
     let short = (Ok("{\"b\":\"1;2\",\"a\":null}\n".to_owned()), vec![Problem::FieldCount { found: 1, expected: 2 }]);
     assert_eq!(run(&mut pipeline, b"1;2\n", false), short);
-    assert_eq!(run(&mut pipeline, b"1,2,3\n", false).1, [Problem::FieldCount { found: 3, expected: 2 }]);
+    let (long, notes) = run(&mut pipeline, b"1,2,,4,\n", false);
+    assert_eq!(objects(&long.unwrap()), [json!({"b": "1", "a": "2", "_extra": ["", "4"]})]);
+    assert_eq!(notes, [Problem::FieldCount { found: 5, expected: 2 }]);
     assert_eq!(run(&mut pipeline, b"1,caf\xe9\n", false).1, [Problem::InvalidUtf8]);
     assert_eq!(run(&mut pipeline, b"\r\n", false), (Ok(String::new()), vec![]));
     for row in ["1,\"2\n", "1,\"2\"x\n", "1\0,\x002\n", "1,2\n3,4\n", "1,2\r3,4\r"] {
-        assert!(matches!(run(&mut pipeline, row.as_bytes(), false).0, Err(Problem::InvalidCsv(_))), "{row:?}");
+        let (sent, notes) = run(&mut pipeline, row.as_bytes(), false);
+        assert_eq!(objects(&sent.unwrap()), [json!({"_unparsed": row.trim_end(), "_reason": "invalid_csv"})]);
+        assert!(matches!(notes[..], [Problem::InvalidCsv(_)]), "{row:?}");
     }
 }
 
@@ -87,7 +99,10 @@ fn a_match_pattern_must_match_the_whole_record() {
     let option = json!({"optionName": "LOGTOJSON", "logFormat": "SYSLOG", "matchPattern": r"(?i)\<(\d+)\> (ok)?",
         "customFieldNames": ["n", "ok"], "jsonFormat": "PRETTYPRINT"});
     assert_eq!(convert(option.clone(), "<7> \n").unwrap(), "{\n  \"n\" : \"7\",\n  \"ok\" : null\n}\n");
-    assert_eq!(convert(option, "<7> OK then\n"), Err(Problem::NoMatch));
+    let sent = convert(option.clone(), "<7> OK then\n").unwrap();
+    assert_eq!(objects(&sent), [json!({"_unparsed": "<7> OK then", "_reason": "no_match"})]);
+    let mut filter = flow(json!({"dataProcessingOptions": [option], "skipUnmatchedLines": true})).unwrap().pipeline;
+    assert_eq!(run(&mut filter, b"<7> OK then\n", false).0, Err(Problem::NoMatch));
 }
 
 #[test]
@@ -102,9 +117,18 @@ fn converters_are_applied_in_order() {
 }
 
 #[test]
-fn an_oversized_record_is_truncated_unless_it_would_become_json() {
-    let (sent, notes) = run(&mut pipeline(json!([])), &vec![b'x'; RECORD_BYTES_MAX], true);
-    assert!(sent.is_ok_and(|sent| sent.len() == RECORD_BYTES_MAX && sent.ends_with("x\n")));
-    assert_eq!(notes, [Problem::TooLarge]);
-    assert_eq!(run(&mut pipeline(json!([csv(",")])), b"1,2", true).0, Err(Problem::TooLarge));
+fn the_pieces_of_an_oversized_record_have_all_its_text_and_are_valid_json() {
+    let line = "é\u{1}\" 😀,".repeat(BYTES_MAX) + "\n";
+    assert_eq!(run(&mut pipeline(json!([])), line.as_bytes(), false), (Ok(line.clone()), vec![Problem::TooLarge]));
+    for (option, field) in [(csv("\""), "_unparsed"), (json!({"optionName": "ADDMETADATA"}), "data")] {
+        let (sent, notes) = run(&mut pipeline(json!([option])), line.as_bytes(), false);
+        let text: String = objects(&sent.unwrap()).iter().map(|piece| piece[field].as_str().unwrap()).collect();
+        assert_eq!((text == line, notes), (true, vec![Problem::TooLarge]));
+    }
+}
+
+#[test]
+fn a_part_of_a_line_is_not_parsed() {
+    let sent = run(&mut pipeline(json!([csv(",")])), b"1,2", true).0.unwrap();
+    assert_eq!(objects(&sent), [json!({"_unparsed": "1,2", "_reason": "too_large"})]);
 }

@@ -31,7 +31,7 @@ fn texts(splitter: &Splitter, file: &str, end: End) -> Vec<String> {
 }
 
 fn any_file() -> impl Strategy<Value = Vec<u8>> {
-    let pieces = vec!["a", "bcdefgh", ">", "\n", "\n>", "\r\n", "\"", ",", "\0", "\u{feff}"];
+    let pieces = vec!["a", "bcdefgh", ">", "\n", "\n>", "\r\n", "\"", ",", "\0", "\u{feff}", "😀"];
     vec(select(pieces), 0..60).prop_map(|pieces| pieces.concat().into_bytes())
 }
 
@@ -56,15 +56,18 @@ proptest! {
     }
 
     #[test]
-    fn each_group_of_lines_becomes_one_record_cut_at_the_limit(groups in vec(vec(0..20usize, 1..4), 0..8)) {
-        let (mut file, mut expected) = (Vec::new(), Vec::new());
-        for group in groups {
-            let text = format!(">{}", group.iter().map(|len| "x".repeat(*len) + "\n").collect::<String>());
-            let data = text.as_bytes()[..text.len().min(MAX)].to_vec();
-            expected.push(Record { line: count_lines(&file) + 1, data, truncated: text.len() > MAX });
-            file.extend(text.bytes());
+    fn each_group_of_lines_becomes_one_record_or_parts_of_whole_characters(
+        groups in vec(vec("[xé😀]{0,20}\n", 1..4), 0..8),
+    ) {
+        let written: Vec<_> = groups.iter().map(|lines| format!(">{}", lines.concat())).collect();
+        let (mut joined, mut was_cut) = (Vec::<String>::new(), false);
+        for record in drain(&multi_line(), &mut Cursor::default(), written.concat().as_bytes(), End::Paused) {
+            prop_assert!(record.data.len() <= MAX && record.is_rest == was_cut);
+            let start = if record.is_rest { joined.pop().unwrap() } else { String::new() };
+            joined.push(start + str::from_utf8(&record.data).unwrap());
+            was_cut = record.is_cut;
         }
-        prop_assert_eq!(drain(&multi_line(), &mut Cursor::default(), &file, End::Paused), expected);
+        prop_assert_eq!(joined, written);
     }
 }
 
@@ -106,4 +109,13 @@ fn an_unclosed_quote_holds_back_later_rows_only_until_the_file_is_quiet() {
         assert_eq!(texts(&csv, file, End::Quiet), ["1,\"a\n", "2,b\n"]);
     }
     assert!(texts(&csv, "1,\"a\nb\",c", End::Quiet).is_empty());
+}
+
+#[test]
+fn the_rest_of_a_long_line_is_no_footer_and_follows_a_stored_cursor() {
+    let rules = Splitter { footer: JavaRegex::new("END", Anchors::Both).ok(), ..splitter(Framing::Lines) };
+    let file = "x".repeat(MAX) + "END\nnext\n";
+    assert_eq!(texts(&rules, &file, End::Open), [&file[..MAX], "END\n", "next\n"]);
+    let mut stored = serde_json::from_str(r#"{"offset":16,"lines":0,"state":"skip_line"}"#).unwrap();
+    assert_eq!(drain(&rules, &mut stored, file.as_bytes(), End::Open)[0].data, b"END\n");
 }

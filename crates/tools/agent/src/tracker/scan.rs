@@ -213,8 +213,9 @@ impl Tracker {
     /// be truncated. The very first scan defers nothing, because the initial position applies only then.
     fn adopt(&mut self, listed: &Listed, now: Monotonic) -> io::Result<()> {
         let mut content = Content::open(&listed.path, listed.id)?;
-        let copy = if self.initial.is_none() { self.copies_live_file(listed, &mut content)? } else { None };
-        if copy.is_some() || (self.initial.is_none() && content.is_compressed() && !listed.fleeting) {
+        let initial = self.initial.or(self.unfollowed.contains(&listed.id).then_some(self.settings.initial_position));
+        let copy = if initial.is_none() { self.copies_live_file(listed, &mut content)? } else { None };
+        if copy.is_some() || (initial.is_none() && content.is_compressed() && !listed.fleeting) {
             let earlier = self.deferred.get(&listed.id);
             let first_seen = earlier.map_or(now, |earlier| earlier.first_seen);
             let changed = earlier.map(|earlier| earlier.changed).filter(|changed| changed.0 == listed.stamp);
@@ -229,7 +230,7 @@ impl Tracker {
         }
         self.counter += 1;
         let mut file = TrackedFile::new(self.counter, listed, content, &self.settings, now)?;
-        if self.initial.is_some_and(|initial| initial == InitialPosition::End || listed.selection != Selection::Match) {
+        if initial.is_some_and(|initial| initial == InitialPosition::End || listed.selection != Selection::Match) {
             file.skip_existing(listed.stamp.size)?;
         }
         if file.read == Position::default() {
@@ -239,6 +240,7 @@ impl Tracker {
         }
         file.rest(&self.settings.descriptors);
         self.deferred.remove(&listed.id);
+        self.unfollowed.remove(&listed.id);
         self.files.push(file);
         Ok(())
     }

@@ -98,7 +98,7 @@ pub(super) fn split(
         offset = limit.min(offset + encoding.width(consumed));
         let Some(record) = record else { break };
         let continues = position.unterminated;
-        position.unterminated = !record.truncated && !record.data.ends_with(b"\n");
+        position.unterminated = !record.is_cut && !record.data.ends_with(b"\n");
         let problem = match continues {
             true if without_line_end(&record.data).is_empty() => continue,
             true => Some(Problem::SplitLine),
