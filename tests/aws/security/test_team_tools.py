@@ -57,13 +57,13 @@ def put_and_the_agent_need_only_the_right_to_put(_server, tmp_path):
     for options in [[], ["--key", "k"], ["--aggregate"]]:
         _run(_server, "writer", "put", "orders", *options, stdin="a\nb\n")
     assert "kinesis:PutRecords" in _run(_server, "reader", "put", "orders", stdin="denied\n", code=1)
-    assert _stored(_server) == [b"a", b"b"] * 3
-    (tmp_path / "app.log").write_text("c\n")
+    assert _run(_server, "reader", "tail", "orders", "--from", "start", "--exit-at-end") == "a\nb\n" * 3
+    (tmp_path / "app.log").write_text("long" * 50_000 + "\n")
     flow = {"filePattern": f"{tmp_path}/app.log", "kinesisStream": "orders", "initialPosition": "START_OF_FILE"}
     config = tmp_path / "agent.json"
     config.write_text(json.dumps({"checkpointFile": f"{tmp_path}/positions", "flows": [flow]}))
     with _start(_server, "writer", "agent", "--config", config):
-        wait(lambda: _stored(_server)[-1] == b"c")
+        wait(lambda: _stored(_server)[-1] == b"long" * 50_000)
 
 
 def a_team_uses_only_the_consumer_groups_that_its_policy_names(_server):
@@ -86,8 +86,10 @@ def a_worker_prints_a_statement_with_which_it_starts(_server, tmp_path, tool):
     statement = json.loads(_run(_server, "reader", *command, code=1).split("to the policy: ")[1])
     _server.users.write_text(toml(users_with(worker=[statement])))
     wait(lambda: outcome(_server.kinesis(keys("worker")).list_shards, StreamName="orders") == "ok")
-    with _start(_server, "worker", *command):
+    with _start(_server, "worker", *command) as worker:
         wait(lambda: "billing" in _run(_server, "admin", "consumer", "ls", "orders"))
+        if tool == "multilang":
+            assert any("cannot check for the checkpoints of a KCL application" in line for line in worker.stdout)
     assert "not authorized" in _run(_server, "worker", "consume", "orders", "--group", "other", code=1)
 
 

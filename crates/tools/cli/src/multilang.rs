@@ -40,13 +40,15 @@ enum Output {
 /// The properties file is invalid, the daemon or a processor failed, or a second signal interrupted the shutdown.
 pub(crate) fn run(args: MultilangArgs) -> anyhow::Result<()> {
     let site = args.profile.site()?;
-    let endpoint = site.endpoint_unless(args.endpoint.as_deref());
+    let endpoint = site.endpoint_unless(args.endpoint.as_deref())?;
     let mut config = Config::load(&args.properties_file, endpoint.as_deref())?;
     let client = config.client_mut();
     client.credentials = args.profile.credentials()?;
     site.apply(client);
-    if endpoint.is_none() {
-        site.warn_if_ignored(&client.endpoints);
+    if endpoint.is_none()
+        && let Some(warning) = crate::args::warning_of_other_cluster(&site, &client.endpoints)
+    {
+        crate::output::note(&format!("WARNING: {warning}"));
     }
 
     if args.processor_output == Output::Raw {

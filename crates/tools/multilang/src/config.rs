@@ -25,6 +25,8 @@ pub struct Config {
     pub(crate) client: ClientConfig,
     pub(crate) consumer: ConsumerConfig,
     pub(crate) processor: ProcessorConfig,
+    /// The lease table of the KCL application that the group replaces.
+    pub(crate) table: String,
     pub(crate) shutdown_grace: Duration,
     warnings: Vec<String>,
 }
@@ -93,10 +95,11 @@ impl Config {
         if let Some(worker) = keys.take("workerId").or(keys.take("workerIdentifier")) {
             consumer.worker_name = worker;
         }
+        let table = keys.take("tableName").unwrap_or_else(|| consumer.group.clone());
         let processor = processor(&mut keys, consumer.start)?;
         let client = client(&mut keys, endpoint)?;
         let shutdown_grace = keys.millis("shutdownGraceMillis")?.unwrap_or(Duration::from_secs(20));
-        Ok(Config { client, consumer, processor, shutdown_grace, warnings: keys.warnings() })
+        Ok(Config { client, consumer, processor, table, shutdown_grace, warnings: keys.warnings() })
     }
 }
 

@@ -7,6 +7,7 @@
 
 mod config;
 mod daemon;
+mod lease_table;
 mod process;
 mod progress;
 mod protocol;

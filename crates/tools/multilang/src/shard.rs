@@ -5,13 +5,12 @@ use crate::process::{Process, ProcessorError};
 use crate::progress::{CheckpointRange, Target};
 use crate::protocol::{Action, Checkpoint, CheckpointError, Message};
 use anabranch_client::{Batch, ErrorKind, Event, Lease, Start};
+use futures::FutureExt;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 /// How long a processor has to exit after its stdin is closed, and to finish an action after its lease is lost.
 const EXIT_TIME: Duration = Duration::from_secs(5);
-/// How often the lease is checked while the processor handles an action.
-const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Runs a processor until the lease ends. The process is gone before the lease is dropped, which hands it over.
 pub(crate) async fn process(lease: Lease, config: &ProcessorConfig) -> Result<(), ProcessorError> {
@@ -27,19 +26,10 @@ pub(crate) async fn process(lease: Lease, config: &ProcessorConfig) -> Result<()
     result
 }
 
-/// Completes [`EXIT_TIME`] after the lease is lost. `deadline` keeps that time across cancellations.
-async fn overdue(lease: &mut Lease, deadline: &mut Option<Instant>) {
-    loop {
-        if let Some(at) = *deadline {
-            return sleep_until(at).await;
-        }
-        // `next` consumes no records once the lease is ending.
-        if lease.is_ending() && matches!(lease.next().await, Ok(Event::LeaseLost)) {
-            *deadline = Some(Instant::now() + EXIT_TIME);
-        } else {
-            sleep(LEASE_CHECK_INTERVAL).await;
-        }
-    }
+/// Completes [`EXIT_TIME`] after the lease is fenced. `deadline` keeps that time across cancellations.
+async fn overdue(lease: &Lease, deadline: &mut Option<Instant>) {
+    lease.fenced().await;
+    sleep_until(*deadline.get_or_insert_with(|| Instant::now() + EXIT_TIME)).await;
 }
 
 struct Shard<'a> {
@@ -74,15 +64,16 @@ impl Shard<'_> {
                     let outcome = self.final_checkpoint.ok_or(ProcessorError::NoFinalCheckpoint)?;
                     break if outcome.is_ok() { "the shard ended" } else { "the final checkpoint failed" };
                 }
-                Some(Event::HandoverRequested | Event::ShutdownRequested) => {
+                Some(Event::LeaseLost) if self.lease.fenced().now_or_never().is_some() => {
+                    self.call(Action::LeaseLost).await?;
+                    break "the lease is lost";
+                }
+                // In an outage the last checkpoint fails, but this worker's next lease of the shard starts after it.
+                Some(Event::HandoverRequested | Event::ShutdownRequested | Event::LeaseLost) => {
                     self.call(Action::ShutdownRequested).await?;
                     // KCL ends with `leaseLost`, where processors clean up. Some have already exited.
                     drop(timeout(EXIT_TIME, self.call(Action::LeaseLost)).await);
                     break "the lease is handed over";
-                }
-                Some(Event::LeaseLost) => {
-                    self.call(Action::LeaseLost).await?;
-                    break "the lease is lost";
                 }
             }
         };
@@ -146,14 +137,14 @@ impl Shard<'_> {
         let mut deadline = None;
         tokio::select! {
             sent = timeout(limit, self.process.send(&action)) => sent.map_err(timed_out)??,
-            () = overdue(&mut self.lease, &mut deadline) => return Err(ProcessorError::Overdue(name)),
+            () = overdue(&self.lease, &mut deadline) => return Err(ProcessorError::Overdue(name)),
         }
         loop {
             // The final checkpoint also ends the lease, but the shard then gets no other processor.
             let is_finished = self.final_checkpoint == Some(Ok(()));
             let message = tokio::select! {
                 message = timeout(limit, self.process.receive()) => message.map_err(timed_out)??,
-                () = overdue(&mut self.lease, &mut deadline), if !is_finished => {
+                () = overdue(&self.lease, &mut deadline), if !is_finished => {
                     return Err(ProcessorError::Overdue(name));
                 }
             };
