@@ -216,6 +216,19 @@ def a_published_version_is_not_replaced(registry, repository, tmp_path, changed)
     assert [registry.manifest(name) for name in names] == before
 
 
+@pytest.mark.parametrize("below", ["", "/charts/anabranch"])
+def a_version_that_the_registry_cannot_serve_is_not_taken_for_absent(registry, repository, tmp_path, below):
+    release = _release(tmp_path, "1.2.3")
+    registry.publish(release, repository)
+    stored = registry.folder / "data/docker/registry/v2/repositories" / f"{repository.partition('/')[2]}{below}"
+    link = stored / "_manifests/tags/1.2.3/current/link"
+    link.write_text("unreadable")
+
+    done = registry.publish(release, repository, check=False)
+    assert done.returncode == 1 and "cannot check whether" in done.stderr
+    assert link.read_text() == "unreadable"
+
+
 def the_users_own_login_works_without_the_variables(registry, repository, tmp_path):
     registry.publish(_release(tmp_path, "1.2.3"), repository, registry.reader)
     assert registry.tags(f"{repository}/charts/anabranch") == ["1.2.3"]

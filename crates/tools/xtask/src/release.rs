@@ -106,12 +106,17 @@ fn collect(platforms: &Path, out: &Path) -> anyhow::Result<Vec<String>> {
     fs::create_dir_all(out).with_context(|| format!("create {}", out.display()))?;
     let mut names = Vec::new();
     for source in sources {
-        let name = source.file_name().context("a package has a name")?;
-        fs::copy(&source, out.join(name))
+        let name = asset_name(&source)?;
+        fs::copy(&source, out.join(&name))
             .with_context(|| format!("copy {}, which `cargo xtask release build` creates", source.display()))?;
-        names.push(name.to_string_lossy().into_owned());
+        names.push(name);
     }
     Ok(names)
+}
+
+/// GitHub would replace the `~` of a pre-release's `.deb`, and the file would then not match the list of checksums.
+fn asset_name(package: &Path) -> anyhow::Result<String> {
+    Ok(package.file_name().context("a package has a name")?.to_string_lossy().replace('~', "."))
 }
 
 /// The name of a wheel depends on the libraries that its binary needs.
@@ -157,6 +162,12 @@ mod tests {
             check_tag(reference).unwrap();
         }
         assert!(check_tag("refs/tags/v0.0.1").unwrap_err().to_string().contains(VERSION));
+    }
+
+    #[test]
+    fn a_pre_release_has_the_name_under_which_github_serves_it() {
+        let name = asset_name(Path::new("linux-x86_64/anabranch_1.0.0~rc.1_amd64.deb")).unwrap();
+        assert_eq!(name, "anabranch_1.0.0.rc.1_amd64.deb");
     }
 
     fn steps(workflow: &str) -> Vec<Command> {

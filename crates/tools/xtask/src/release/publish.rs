@@ -15,6 +15,8 @@ const USER_VARIABLE: &str = "REGISTRY_USER";
 const PASSWORD_VARIABLE: &str = "REGISTRY_PASSWORD";
 /// The line of the chart's `values.yaml` that names the image.
 const IMAGE_VALUE: &str = "\n  repository: anabranch\n";
+/// How skopeo and Helm report that a registry lacks a version, or the whole repository.
+const ABSENT: [&str; 3] = ["manifest unknown", "name unknown", ": not found"];
 
 /// Pushes the image in `folder` as `REPOSITORY:VERSION`, and the chart to `REPOSITORY/charts`.
 ///
@@ -98,7 +100,7 @@ impl Publisher<'_> {
             skopeo.args(["inspect", "--raw", image]);
             skopeo
         };
-        if !works(&mut inspect(&pushed)) {
+        if !is_published(&mut inspect(&pushed), &name)? {
             self.copy_image(&archive, &pushed)?;
         }
 
@@ -119,7 +121,7 @@ impl Publisher<'_> {
         };
         let package = self.package_chart()?;
         let ours = self.unpack(&package, "ours")?;
-        if !works(&mut pull()) {
+        if !is_published(&mut pull(), &name)? {
             workspace::run(self.tool("helm").arg("push").arg(&package).arg(&charts).stdout(std::io::stderr()))?;
             workspace::run(pull().stdout(std::io::stderr()))?;
         }
@@ -196,6 +198,19 @@ impl Publisher<'_> {
         }
         command
     }
+}
+
+/// Runs a command that fetches `name`. Any other error than its absence must not lead to a push, which could replace it.
+fn is_published(fetch: &mut Command, name: &str) -> anyhow::Result<bool> {
+    let output = fetch.stdin(Stdio::null()).output().with_context(|| format!("start {}", workspace::spelled(fetch)))?;
+    let error = String::from_utf8_lossy(&output.stderr);
+    ensure!(
+        output.status.success() || ABSENT.iter().any(|text| error.contains(text)),
+        "cannot check whether {name} exists, so it was not pushed. Publishing needs write access for {USER_VARIABLE} or \
+         for your own login: {}",
+        error.trim()
+    );
+    Ok(output.status.success())
 }
 
 /// `None` for a pre-release, and for a tag that is no version.
