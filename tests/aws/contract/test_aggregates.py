@@ -109,6 +109,19 @@ def an_aggregate_with_the_old_tag_that_a_reshard_explains_is_skipped(new_stream,
 
 
 @each(slow=LIBRARIES)
+def that_aggregate_is_skipped_although_its_shard_is_on_the_second_page_of_the_listing(own_node, workers_of):
+    stream = NumberedStream([own_node.api], 1000)
+    stream.reshard(is_split=True)
+    lines = stream.next_lines(3, keys=1)
+    parts = [("key", 0, lines[0]), ("key", 2**128 // 1001, lines[1])]
+    for data in (aggregate(parts, OLD_TAG), *lines):
+        stream.kinesis.put_record(StreamName=stream.name, PartitionKey="key", ExplicitHashKey="0", Data=data)
+    group = workers_of(stream)
+    group.start()
+    group.finish()
+
+
+@each(slow=LIBRARIES)
 def a_worker_that_may_not_list_the_shards_delivers_that_aggregate_too(workers_of, cleanup, tmp_path_factory):
     def users(*statements: Any) -> dict[str, Any]:
         key = {"access_key": clients.ACCESS_KEY, "secret_key": clients.SECRET_KEY}

@@ -71,7 +71,7 @@ def rejected_records_are_reported_once_and_logged_in_one_line_a_second(new_strea
     assert "1048576" in service.log.read_text()
 
 
-@each(["python", "go"])
+@each(LIBRARIES)
 def a_flush_reports_its_callers_failure_although_another_has_flushed_first(kind, new_stream, tmp_path):
     stream = new_stream()
     with Processes(kind, stream, tmp_path) as programs:
