@@ -72,6 +72,8 @@ fn archive(line: &[u8]) -> Option<(&'static str, &'static str)> {
 
 /// Whether `text` starts with a JSON value that has several lines, and is valid as far as it goes.
 fn json_document(text: &[u8]) -> Option<(&'static str, &'static str)> {
+    // The parser takes a number that is cut after its sign, point or exponent for an invalid one.
+    let text = &text[..text.iter().rposition(|byte| !b"-+.eE".contains(byte))? + 1];
     let mut values = serde_json::Deserializer::from_slice(text).into_iter::<IgnoredAny>();
     let first = match values.next()? {
         Ok(_) => &text[..values.byte_offset()],
