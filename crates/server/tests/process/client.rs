@@ -49,7 +49,7 @@ async fn put(producer: &Producer, hash_key: u128, count: usize, bytes: usize) {
         let record = UserRecord { explicit_hash_key: Some(hash_key), ..UserRecord::new("key", data) };
         producer.put(record).await.expect("a valid record");
     }
-    producer.try_flush().await.unwrap();
+    producer.try_flush().await.expect("stored");
     assert_eq!(producer.metrics().records_failed, 0);
 }
 

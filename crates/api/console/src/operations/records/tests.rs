@@ -70,7 +70,7 @@ fn all_pages(request: &ReadRecords) -> Vec<String> {
     let mut found = Vec::new();
     for _ in 0..10 {
         let next = counter(position(&cursor));
-        let throttled = Browsed { records: Vec::new(), next, is_at_tip: false, children: Vec::new(), ..browse(0) };
+        let throttled = Browsed { records: Vec::new(), next, is_at_tip: false, children: Vec::new() };
         cursor = slice_of(request, &cursor, &throttled).cursor;
         let slice = slice_of(request, &cursor, &browse(position(&cursor)));
         assert!(slice.records.len() <= request.limit);
