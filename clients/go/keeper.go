@@ -116,7 +116,7 @@ func (k *keeper) checkOverrun(l *lease) {
 		return
 	}
 	l.isOverrun = true
-	remedy := "set MaxCallTime or LeaseTime above the slowest call"
+	remedy := "unless an outage caused this, set MaxCallTime or LeaseTime above the slowest call"
 	if isRevoked {
 		remedy += "; a handover waits for at most 300 s, or LeaseTime if that is longer"
 	}

@@ -13,7 +13,7 @@ from .v1.consumer_groups_pb2_grpc import ConsumerGroupsStub
 
 Position = tuple[str, int | None]
 
-_OVERRUN_REMEDY = "set max_call_time or lease_time above the slowest call"
+_OVERRUN_REMEDY = "unless an outage caused this, set max_call_time or lease_time above the slowest call"
 _HANDOVER_LIMIT = "; a handover waits for at most 300 s, or lease_time if that is longer"
 
 

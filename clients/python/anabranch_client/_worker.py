@@ -6,6 +6,7 @@ import secrets
 import socket
 from collections.abc import Callable
 from datetime import datetime, timedelta
+from types import AsyncGeneratorType, GeneratorType
 from typing import Any, Literal
 
 from ._backlog import Delivery
@@ -199,6 +200,8 @@ class Worker:
             keeper.call_started_at = math.inf
         if result is not None and hasattr(result, "__await__"):
             raise TypeError("a handler must finish its work before it returns: call an async one in an asyncio.Runner")
+        if isinstance(result, GeneratorType | AsyncGeneratorType):
+            raise TypeError("a handler must finish its work before it returns, so it cannot be a generator")
 
         seconds = now() - started_at
         keeper.busy_seconds += seconds

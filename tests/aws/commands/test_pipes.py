@@ -51,7 +51,8 @@ def what_a_dead_loader_has_not_processed_comes_again_and_the_command_fails(anabr
     processed = _numbers(process.stdout.readline() for _ in range(1_000))
     process.stdout.close()
     assert process.wait(SECONDS_MAX) == 1
-    assert b"will be delivered again" in process.stderr.read()
+    [error] = process.stderr.read().splitlines()
+    assert b"has not read will be delivered again" in error
 
     rest = anabranch.start(*command)
     missing = set(range(COUNT)) - set(processed)

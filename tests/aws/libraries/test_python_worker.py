@@ -96,6 +96,8 @@ def an_async_handler_is_rejected_and_its_record_is_not_checkpointed(client, stre
     _put(client, stream, b"end")
     with pytest.raises(TypeError, match="async"):
         worker().run(handle)
+    with pytest.raises(TypeError, match="generator"):
+        worker().run(lambda record: (byte for byte in record.data))
     assert _batches(worker()) == [[b"end"]]
 
 

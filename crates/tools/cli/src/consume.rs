@@ -12,6 +12,8 @@ use anabranch_client::{
 };
 use anyhow::Context;
 use clap::Args;
+use futures::FutureExt;
+use futures::future::OptionFuture;
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -146,10 +148,15 @@ async fn print_shard(mut lease: Lease, shared: Arc<Shared>) -> anyhow::Result<()
         return Ok(());
     }
 
-    if let Some(marked) = unsettled.marked.filter(|_| shared.ending.stop.is_cancelled()) {
+    if shared.ending.stop.is_cancelled() {
         let shard = lease.shard_id();
         let repeated = format!("{shard}: the last printed records have no checkpoint, and will be delivered again");
-        lease.checkpoint(marked).await.context(repeated)?;
+        OptionFuture::from(unsettled.marked.map(|marked| lease.checkpoint(marked)))
+            .await
+            .transpose()
+            .context(repeated)?;
+        // A drop would report the unsettled records as a handler's failure. Leaving the group frees the shard too.
+        drop(lease.release().now_or_never());
     }
     // Dropping the lease hands it over.
     Ok(())

@@ -234,7 +234,7 @@ impl Output {
         let is_closed = self.progress.borrow().is_closed;
         let is_settled = settled >= self.written();
         let is_requested = self.ending.is_complete() || self.ending.signal.is_cancelled();
-        let rest = "the records that it may not have processed will be delivered again";
+        let rest = "the records that it has not read will be delivered again";
         anyhow::ensure!(!is_closed || (is_settled && is_requested), "the reader of standard output has exited; {rest}");
         if !is_settled {
             let stalled = format!("the reader of standard output has stalled; {rest}");
