@@ -44,3 +44,18 @@ def the_list_of_streams_shows_the_bytes_in_the_tier(start_node, new_tab, tmp_pat
     tab = new_tab(node.api)
     tab.open("streams")
     tab.sees("KiB in the tier")
+
+
+def a_retention_that_has_become_shorter_since_the_form_opened_needs_a_confirmation(start_node, new_tab):
+    node = start_node("--stream", "orders:1")
+    run = Commands(node.api)
+    run.output("stream", "retention", "orders", "2h")
+    tab = new_tab(node.api)
+    tab.open("streams/orders")
+    tab.sees("2 hours")
+    tab.page.get_by_role("button", name="Retention").click()
+    tab.page.get_by_label("Hours").fill("6")
+    run.output("stream", "retention", "orders", "7d")
+    tab.page.get_by_role("button", name="Save").click()
+    tab.sees("to confirm")
+    assert run.json("stream", "describe", "orders")["retention_hours"] == 168

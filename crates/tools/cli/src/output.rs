@@ -113,6 +113,13 @@ pub(crate) async fn read_yes() -> anyhow::Result<bool> {
     Ok(line.is_some_and(|line| line.trim().eq_ignore_ascii_case("yes")))
 }
 
+/// Asks on the terminal before `what` is lost.
+pub(crate) async fn confirm_deletion(what: &str) -> anyhow::Result<()> {
+    note(&format!("This permanently deletes {what}. Type yes to continue:"));
+    anyhow::ensure!(read_yes().await?, "nothing was deleted");
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -9,12 +9,14 @@ mod trim;
 
 use crate::Connection;
 use crate::args::{self, Listing};
-use crate::output::{counted, print, progress};
+use crate::output::{confirm_deletion, counted, print, progress};
+use crate::rights::if_allowed;
 use anabranch_client::proto::*;
 use anabranch_client::{Client, ErrorKind, stream_ref};
 use anabranch_types::limits::RETENTION_DEFAULT;
 use anyhow::Context;
 use clap::{Args, Subcommand, value_parser};
+use std::io::{IsTerminal, stdin};
 use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -106,6 +108,9 @@ enum Command {
         /// Move records to the tier, and keep them on disk for this long. `off` stops that. Only an operator may do this.
         #[arg(long, value_name = "DURATION", value_parser = storage::LocalRetention::parse)]
         local: Option<storage::LocalRetention>,
+        /// Do not ask for confirmation of a shorter period on a terminal.
+        #[arg(long)]
+        yes: bool,
     },
     /// Show or change how an on-demand stream chooses the shard of a record.
     Distribution {
@@ -134,6 +139,9 @@ enum Command {
         /// Also deregister its enhanced fan-out consumers.
         #[arg(long)]
         force: bool,
+        /// Do not ask for confirmation on a terminal.
+        #[arg(long)]
+        yes: bool,
     },
 }
 
@@ -146,6 +154,7 @@ pub(crate) fn retention_hours(text: &str) -> Result<u64, &'static str> {
 
 pub(crate) async fn run(args: StreamArgs) -> anyhow::Result<()> {
     let client = &args.connection.open().await?;
+    let asks = |yes: bool| !yes && stdin().is_terminal();
     match args.command {
         Command::Create { name, shards: shard_count, on_demand, distribution, if_not_exists } => {
             let mode = if on_demand { StreamMode::OnDemand } else { StreamMode::Provisioned }.into();
@@ -165,12 +174,12 @@ pub(crate) async fn run(args: StreamArgs) -> anyhow::Result<()> {
             finish_reshard(client, &stream).await
         }
         Command::Rebalance { stream, listing } => rebalance::rebalance(client, &stream, listing).await,
-        Command::Retention { stream, hours, local } => retention(client, &stream, hours, local).await,
+        Command::Retention { stream, hours, local, yes } => retention(client, &stream, hours, local, asks(yes)).await,
         Command::Distribution { stream, strategy } => distribution::run(client, &stream, strategy).await,
         Command::Limits(args) => limits::run(client, args).await,
         Command::Protect { stream, off } => storage::protect(client, &stream, !off).await,
         Command::Trim(args) => trim::run(client, args).await,
-        Command::Delete { stream, force } => delete(client, &stream, force).await,
+        Command::Delete { stream, force, yes } => delete(client, &stream, force, asks(yes)).await,
     }
 }
 
@@ -295,7 +304,16 @@ async fn retention(
     name: &str,
     hours: Option<u64>,
     local: Option<storage::LocalRetention>,
+    asks: bool,
 ) -> anyhow::Result<()> {
+    if let Some(hours) = hours.filter(|_| asks) {
+        let current = retention_of(&client.describe_stream(name).await?);
+        if hours < current && !storage::Storage::of(client, name).await.is_some_and(|storage| storage.protected) {
+            let [from, to] = [hours, current].map(hours_text);
+            confirm_deletion(&format!("the records of {name} that are older than {from}; it now keeps {to}")).await?;
+        }
+    }
+
     // First, so that a rejection leaves no longer period that the disks cannot hold.
     if let Some(storage::LocalRetention(local)) = local {
         client.update_local_retention(name, local).await?;
@@ -326,7 +344,18 @@ async fn retention(
     print(&format!("{} keeps records for {}{}", summary.name, hours_text(hours), tiering.unwrap_or_default()))
 }
 
-async fn delete(client: &Client, stream: &str, force: bool) -> anyhow::Result<()> {
+async fn delete(client: &Client, stream: &str, force: bool, asks: bool) -> anyhow::Result<()> {
+    if asks {
+        // A missing or protected stream fails without a question.
+        if_allowed(client.describe_stream(stream).await)?;
+        let storage = storage::Storage::of(client, stream).await;
+        if !storage.as_ref().is_some_and(|storage| storage.protected) {
+            let size = storage.and_then(|storage| storage.total_size()).map(|size| format!(" ({size})"));
+            let size = size.unwrap_or_default();
+            confirm_deletion(&format!("the stream {stream} with all its records{size} and consumer groups")).await?;
+        }
+    }
+
     let request = DeleteStreamRequest { stream: stream_ref(stream), enforce_consumer_deletion: force };
     match client.call_once(request, |c, request| async move { c.streams().delete_stream(request).await }).await {
         Err(error)

@@ -5,6 +5,7 @@ import { call, kinesis } from '../api/client.js';
 import { keyRange, plural, shardId } from '../format.js';
 import { href } from '../router.js';
 import { Action, ConfirmName, Field } from '../ui/dialog.js';
+import { refresh } from '../ui/hooks.js';
 import { html, useState } from '../view.js';
 
 export const PROTECTED = 'The stream is protected. An operator can remove the protection.';
@@ -95,14 +96,19 @@ function RetentionFields({ stream, current }) {
       <input name="hours" type="number" min="1" max="8760" defaultValue=${current} required onInput=${change} />
     <//>
     ${hours < current && html`<p>This permanently deletes the records that are older than ${plural(hours, 'hour')}.</p>
-      <${ConfirmName} name=${stream} />`}`;
+      <${ConfirmName} name=${stream} /><input type="hidden" name="isConfirmed" value="true" />`}`;
 }
 
 /** @param {{ summary: Summary }} props */
 export function ChangeRetention({ summary: { StreamName, RetentionPeriodHours: current } }) {
   /** @param {Record<string, string>} values */
-  async function run({ hours }) {
-    const operation = `${Number(hours) < current ? 'Decrease' : 'Increase'}StreamRetentionPeriod`;
+  async function run({ hours, isConfirmed }) {
+    const latest = (await kinesis('DescribeStreamSummary', { StreamName })).StreamDescriptionSummary.RetentionPeriodHours;
+    if (Number(hours) < latest && !isConfirmed) {
+      refresh();
+      throw new Error(`${StreamName} now keeps records for ${plural(latest, 'hour')}. Confirm the shorter period.`);
+    }
+    const operation = `${Number(hours) < latest ? 'Decrease' : 'Increase'}StreamRetentionPeriod`;
     if (Number(hours) < 24) await call('SetShortRetention', { stream: StreamName, value: Number(hours) });
     else await kinesis(operation, { StreamName, RetentionPeriodHours: Number(hours) });
     return `${StreamName} keeps records for ${plural(Number(hours), 'hour')}.`;

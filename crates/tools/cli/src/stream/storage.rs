@@ -94,6 +94,13 @@ impl Storage {
         })
     }
 
+    /// Records that are both on disk and in the tier count twice, so the two are not added.
+    pub fn total_size(&self) -> Option<String> {
+        let tiered = self.tier.as_ref().and_then(|tier| tier.tiered_bytes).filter(|bytes| *bytes > 0);
+        let tiered = tiered.map(|bytes| format!(" on disk, {} in the tier", size(bytes))).unwrap_or_default();
+        Some(size(self.stored_bytes?) + &tiered)
+    }
+
     pub fn expiry_delay(&self) -> Option<String> {
         let minutes = self.expiry_delay_seconds?.get().saturating_add(30) / 60;
         Some(format!("delayed by up to {}h {}m, after a shutdown or a clock step", minutes / 60, minutes % 60))

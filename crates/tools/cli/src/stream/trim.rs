@@ -1,6 +1,6 @@
 //! `anabranch stream trim`: removes a stream's oldest records, and waits until the nodes have erased them.
 
-use crate::output::{counted, escape, note, print, progress, read_yes, timestamp};
+use crate::output::{confirm_deletion, counted, escape, note, print, progress, timestamp};
 use crate::times::{self, UntilArg};
 use anabranch_client::{Client, ErasingNode, TrimPoint};
 use anabranch_types::SequenceNumber;
@@ -40,7 +40,8 @@ pub(super) async fn run(client: &Client, args: TrimArgs) -> anyhow::Result<()> {
     let stream = &args.stream;
     let Target { point, option, records } = target_of(client, &args).await?;
     if !args.yes {
-        confirm(&records).await?;
+        ensure!(stdin().is_terminal(), "this would permanently delete {records}; add --yes to confirm");
+        confirm_deletion(&records).await?;
     }
     // A stream forgets borrowed objects once their records are removed.
     let tier = super::storage::Storage::of(client, stream).await.and_then(|storage| storage.tier);
@@ -98,13 +99,6 @@ async fn target_of(client: &Client, args: &TrimArgs) -> anyhow::Result<Target> {
     ensure!(time <= now, "--before {} is in the future; to remove all records, use --before now", timestamp(time));
     let records = format!("the records of {stream} from before {}", timestamp(time));
     Ok(Target { point: TrimPoint::Time(time), option: format!("--before {}", timestamp(time)), records })
-}
-
-async fn confirm(records: &str) -> anyhow::Result<()> {
-    ensure!(stdin().is_terminal(), "this would permanently delete {records}; add --yes to confirm");
-    note(&format!("This permanently deletes {records}. Type yes to continue:"));
-    ensure!(read_yes().await?, "nothing was trimmed");
-    Ok(())
 }
 
 /// Returns the nodes that cannot finish.
