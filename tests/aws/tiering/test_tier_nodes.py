@@ -27,6 +27,10 @@ def _leads(cluster, node):
     return any(group not in (0, cluster.coordination) and leader == node for group, leader in cluster.leaders().items())
 
 
+def _backlog(api):
+    return tiered.storage(api, "orders")["tier"]["backlog_bytes"]
+
+
 def _with_tier(command, location):
     """The start command with another location, or with no tier."""
     kept = [part for flag, part in zip(["", *command], command) if not re.match("--tier[^=]*$", flag)]
@@ -34,7 +38,7 @@ def _with_tier(command, location):
 
 
 @pytest.mark.parametrize("location", ["other", None])
-def a_node_with_a_wrong_or_missing_tier_gives_up_its_groups_until_it_is_corrected(cluster, tmp_path, location):
+def a_node_with_a_wrong_or_missing_tier_gives_up_its_groups_and_holds_releases_until_it_is_corrected(cluster, tier, tmp_path, location):
     api, node = cluster.nodes[1].api, cluster.nodes[3]
     records = put_object(api, "orders", count=100)
     command = node.start_command
@@ -43,12 +47,16 @@ def a_node_with_a_wrong_or_missing_tier_gives_up_its_groups_until_it_is_correcte
     node.start()
     wait_until(lambda: _leads(cluster, node.id), "a leadership of the node")
     wait_until(lambda: not _leads(cluster, node.id), "the transfers")
-    records |= put_object(api, "orders", count=100)
+    uploaded = len(tiered.objects(tier))
+    records |= tiered.put(api, "orders", count=100)
+    wait_until(lambda: len(tiered.objects(tier)) > uploaded and not _backlog(api), "the upload")
     assert read(node.api, "orders") == records
     assert b"the tier fails on node 3" in Commands(api).run("health").stdout
     assert not _leads(cluster, node.id)
+    assert tiered.storage(api, "orders")["stored_bytes"] > 100 * 300
 
     node.stop()
+    tiered.wait_for_release(api, "orders")
     node.start_command = command
     node.start()
     wait_until(lambda: _leads(cluster, node.id), "a leadership of the corrected node")

@@ -36,6 +36,8 @@ pub fn with_tier(options: StorageOptions, cluster: ClusterId, env: &Env) -> Stor
         TierOptions { location: "simulated".to_owned(), grace: GRACE, local_retention: Some(LOCAL_RETENTION) };
     let objects = TierObjects::new(Arc::new(Client(env.clone())), cluster);
     let tier = Tier::new(settings, objects, options.memory.clone(), env.clone());
+    // Simulated nodes exchange no vitals.
+    tier.observe_nodes(&anabranch_catalog::ShardMap::default(), &std::collections::BTreeMap::new());
     StorageOptions { tier: Some(Arc::new(tier)), ..options }
 }
 

@@ -20,6 +20,7 @@ mod misnamed;
 mod objects;
 mod plan;
 mod presence;
+mod readers;
 pub(crate) mod references;
 mod release;
 mod removal;
@@ -41,7 +42,7 @@ pub(crate) use verify::serve;
 use crate::hosting::Hosting;
 use crate::local_replica::LocalReplica;
 use adoption::Adoptions;
-use anabranch_catalog::{ShardMap, StreamMap, StreamStatus};
+use anabranch_catalog::{Group, ShardMap, StreamMap, StreamStatus};
 use anabranch_cluster::{MetadataNode, NodeVitals, TierAccess, ViewWatch};
 use anabranch_runtime::{Env, MemoryBudget, OnFailure};
 use anabranch_types::{NodeId, StreamUid};
@@ -145,7 +146,8 @@ impl Tier {
         self.status.access()
     }
 
-    /// Takes the `vitals` of the nodes that respond. Nothing is deleted while one of them may be a copy.
+    /// Takes the `vitals` of the nodes that respond. Nothing is deleted while one of them may be a copy. Nothing is
+    /// released before the first call, or while a replica cannot read the tier.
     pub fn observe_nodes(&self, map: &ShardMap, vitals: &BTreeMap<NodeId, NodeVitals>) {
         self.status.observe_nodes(map, vitals);
     }
@@ -200,6 +202,12 @@ struct Leader<'a> {
 impl Leader<'_> {
     fn may_use_store(self) -> bool {
         self.replica.is_leader() && self.tier.status.may_write()
+    }
+
+    fn may_release(self) -> bool {
+        let view = self.view.load();
+        let members = view.map.group(self.replica.id()).into_iter().flat_map(Group::members);
+        self.may_use_store() && !members.map(|member| member.node).any(|node| self.tier.status.holds_release(node))
     }
 }
 

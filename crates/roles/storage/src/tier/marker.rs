@@ -7,7 +7,7 @@ use super::status::Activity;
 use super::{ROUND, Tier, TierOptions};
 use crate::hosting::Hosting;
 use anabranch_catalog::{SetTier, TIERING_LEVEL, TierSettings};
-use anabranch_cluster::propose;
+use anabranch_cluster::{ClusterView, propose};
 use std::time::Duration;
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(10);
@@ -17,6 +17,7 @@ pub(super) async fn run(hosting: &Hosting, tier: &Tier) {
     hosting.view.wait(|view| view.feature_level >= TIERING_LEVEL).await;
     let mut probe = Probe { hosting, tier, own_marker: tier.env.random.u128(), is_announced: false };
     loop {
+        let probed = marker_of(&hosting.view.load());
         let late = || Err(format!("no response within {PROBE_TIMEOUT:?}"));
         let found = tokio::time::timeout(PROBE_TIMEOUT, probe.find_marker()).await.unwrap_or_else(|_| late());
 
@@ -32,9 +33,15 @@ pub(super) async fn run(hosting: &Hosting, tier: &Tier) {
             probe.announce(marker).await;
         }
         if probe.is_announced == was_announced {
-            tier.env.sleep(if was_announced && tier.status.is_confirmed() { PROBE_INTERVAL } else { ROUND }).await;
+            let pause = if was_announced && tier.status.is_confirmed() { PROBE_INTERVAL } else { ROUND };
+            // A node with another store can replace the marker of a tier that is still unused.
+            hosting.view.wait_within(pause, move |view| marker_of(view) != probed).await;
         }
     }
+}
+
+fn marker_of(view: &ClusterView) -> Option<u128> {
+    view.map.tier().map(|tier| tier.marker)
 }
 
 #[derive(Clone, Copy)]

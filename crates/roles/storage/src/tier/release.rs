@@ -67,7 +67,7 @@ async fn release(leader: Leader<'_>) {
     loop {
         let mut has_progress = false;
         // A store that has lost its contents must not get the only copy.
-        if leader.may_use_store() {
+        if leader.may_release() {
             let now = replica.env().now();
             has_progress = advance(leader, now, &mut checks).await;
             if let Err(error) = replica.propose(Vec::from_iter(step(leader, now, &checks))).await {
@@ -129,5 +129,5 @@ async fn check_shard(leader: Leader<'_>, mut lookup: Lookup, end: Counter) -> (L
 fn step(leader: Leader<'_>, now: Timestamp, checks: &Checks) -> Option<TierStep> {
     let has_checked_step = leader.view.load().feature_level >= CHECKED_TIER_LEVEL;
     let step = checks.step(&leader.replica.shared().state.read(), now, has_checked_step);
-    step.filter(|_| leader.may_use_store())
+    step.filter(|_| leader.may_release())
 }

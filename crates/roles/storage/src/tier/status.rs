@@ -1,6 +1,7 @@
 //! What a node may do with its tier, and the failures for `health`. Each is logged when it begins.
 
 use super::presence::Presence;
+use super::readers::Readers;
 use crate::metrics;
 use anabranch_catalog::ShardMap;
 use anabranch_cluster::{NodeVitals, ShardKey, TierAccess};
@@ -70,6 +71,7 @@ pub(super) struct Status {
     presence: Mutex<Presence>,
     /// The cluster's nodes that are a copy, or may be one.
     suspects: Mutex<BTreeMap<NodeId, TierAccess>>,
+    readers: Mutex<Readers>,
     /// Until then, no other cluster can have adopted the objects of this one.
     unadopted_until: Mutex<Option<Monotonic>>,
     failures: Mutex<BTreeMap<Activity, Failure>>,
@@ -86,6 +88,7 @@ impl Status {
             is_confirmed: AtomicBool::new(false),
             presence: Mutex::default(),
             suspects: Mutex::default(),
+            readers: Mutex::default(),
             unadopted_until: Mutex::default(),
             failures: Mutex::default(),
             unreadable: Mutex::default(),
@@ -144,6 +147,13 @@ impl Status {
         let reported = vitals.iter().filter_map(|(node, vitals)| Some((*node, vitals.condition.tier_access?)));
         suspects.extend(reported.filter(|(_, access)| matches!(access, TierAccess::Unproven | TierAccess::Copy)));
         suspects.retain(|node, _| map.node(*node).is_some());
+
+        let access = |node: NodeId| (node, vitals.get(&node).and_then(|vitals| vitals.condition.tier_access));
+        self.readers.lock().observe(map.nodes().map(|node| access(node.id)), self.now());
+    }
+
+    pub fn holds_release(&self, node: NodeId) -> bool {
+        self.readers.lock().holds_release(node, self.now())
     }
 
     pub fn set(&self, activity: Activity, failure: Option<String>) {
