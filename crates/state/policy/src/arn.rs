@@ -70,12 +70,14 @@ impl ResourcePattern {
         Some(ResourcePattern::Named { service: part(2), account: part(4), resource: part(5) })
     }
 
-    pub fn matches(&self, requested_service: &str, requested: &Resource<'_>) -> bool {
+    pub fn matches(&self, requested_service: &str, requested: &Resource<'_>, any_account: bool) -> bool {
         match (self, requested) {
             (ResourcePattern::Everything, _) => true,
             (ResourcePattern::Named { .. }, Resource::Everything) => false,
             (ResourcePattern::Named { service, account, resource }, Resource::Named { account: owner, path }) => {
-                service.matches(requested_service) && account.matches(&owner.to_string()) && resource.matches(path)
+                service.matches(requested_service)
+                    && (any_account || account.matches(&owner.to_string()))
+                    && resource.matches(path)
             }
         }
     }
@@ -90,7 +92,7 @@ mod tests {
         let requested = Resource::Named { account: AccountId::parse("000000000042").expect("twelve digits"), path };
         ResourcePattern::parse(pattern)
             .unwrap_or_else(|| panic!("{pattern} is a pattern"))
-            .matches("kinesis", &requested)
+            .matches("kinesis", &requested, false)
     }
 
     #[test]
@@ -136,8 +138,9 @@ mod tests {
 
     #[test]
     fn only_a_bare_star_matches_calls_without_a_resource() {
-        let matches =
-            |pattern| ResourcePattern::parse(pattern).expect("a pattern").matches("kinesis", &Resource::Everything);
+        let matches = |pattern| {
+            ResourcePattern::parse(pattern).expect("a pattern").matches("kinesis", &Resource::Everything, true)
+        };
         assert!(matches("*") && !matches("arn:aws:kinesis:*:*:*"));
     }
 

@@ -10,7 +10,9 @@ use crate::operator::{Comparison, Operator, Order, Quantifier};
 use crate::request::Request;
 use crate::time;
 use crate::variable::Alternatives;
+use anabranch_types::AccountId;
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 /// Holds if the value of `key` matches any operand or, if negated, none.
@@ -19,6 +21,8 @@ pub(crate) struct Condition {
     pub key: Key,
     operator: Operator,
     operands: Alternatives<Operand>,
+    /// Those that the operands name, if the key's value has an account.
+    accounts: BTreeSet<AccountId>,
 }
 
 /// A value from a policy, parsed for its operator.
@@ -46,8 +50,10 @@ impl Condition {
         let key = Key::parse(key).or_else(of_trust).ok_or_else(|| InvalidPolicy::Key(key.to_owned()))?;
         let parse = |text: &str| Operand::parse(operator.comparison, &key, text);
         let invalid = |value| InvalidPolicy::Value { operator: name.to_owned(), value };
+        let parts = values.iter().filter(|_| key.has_account()).flat_map(|value| value.split(':'));
+        let accounts: BTreeSet<_> = parts.filter_map(AccountId::parse).collect();
         let operands = Alternatives::new(values, operator.is_negated, parse, invalid)?;
-        Ok(Condition { key, operator, operands })
+        Ok(Condition { key, operator, operands, accounts })
     }
 
     pub fn has_variables(&self) -> bool {
@@ -83,7 +89,13 @@ impl Condition {
             return if_exists || quantifier.map_or(is_negated, |quantifier| quantifier == Quantifier::All);
         }
         let parse = |text: &str| Operand::parse(comparison, &self.key, text);
-        let matches = |value: Cow<'_, str>| self.operands.has(request, effect, parse, |one| one.matches(&value));
+        let matches = |value: Cow<'_, str>| {
+            let others = self.accounts.iter().filter(|_| effect.restricts(is_negated));
+            let moved = others.map(|other| value.replacen(&request.account.to_string(), &other.to_string(), 1));
+            let moved: Vec<String> = moved.collect();
+            self.operands
+                .has(request, effect, parse, |one| one.matches(&value) || moved.iter().any(|own| one.matches(own)))
+        };
         // Without a quantifier, a further value must not help a caller past the condition.
         match (quantifier, effect) {
             (Some(Quantifier::All), _) | (None, Effect::Allow) => values.all(matches),

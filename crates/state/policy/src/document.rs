@@ -25,6 +25,14 @@ pub(crate) enum Effect {
     Deny,
 }
 
+impl Effect {
+    /// Whether a match in a list, which may be negated, takes rights away. Such a match ignores the account: a cluster
+    /// has only one, and a policy from AWS names another.
+    pub fn restricts(self, is_negated: bool) -> bool {
+        (self == Effect::Deny) != is_negated
+    }
+}
+
 /// A statement whose required fields are present and well-typed.
 pub(crate) struct RawStatement {
     pub at: Position,

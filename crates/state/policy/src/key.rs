@@ -108,6 +108,10 @@ impl Key {
         }
     }
 
+    pub fn has_account(&self) -> bool {
+        matches!(self, Key::PrincipalArn | Key::PrincipalAccount | Key::ResourceAccount | Key::FederatedProvider)
+    }
+
     /// A request can have several tags whose keys differ only in case.
     pub fn values<'a>(&'a self, request: &'a Request<'_>) -> impl Iterator<Item = Cow<'a, str>> {
         let added = request.details.added_tags.into_iter().flatten().filter_map(move |(key, value)| match self {

@@ -190,11 +190,18 @@ impl Statement {
     /// Matches the principals as a statement with `effect` does.
     fn applies_to(&self, request: &Request<'_>, effect: Effect) -> bool {
         let applies_to_caller = |principals: &Vec<Principal>| {
-            principals.iter().any(|principal| principal.applies_to_caller(effect, request))
+            principals
+                .iter()
+                .any(|principal| principal.applies_to_caller(effect, request, self.effect.restricts(false)))
         };
-        let matches = |pattern: &ResourcePattern| pattern.matches(request.service(), &request.resource);
+        let has_resource = |set: &Alternatives<ResourcePattern>| {
+            let any_account = self.effect.restricts(set.is_negated);
+            let matches =
+                |pattern: &ResourcePattern| pattern.matches(request.service(), &request.resource, any_account);
+            set.has(request, self.effect, ResourcePattern::parse, matches)
+        };
         self.actions.has(request.action)
-            && self.resources.as_ref().is_none_or(|set| set.has(request, self.effect, ResourcePattern::parse, matches))
+            && self.resources.as_ref().is_none_or(has_resource)
             && self.principals.as_ref().is_none_or(applies_to_caller)
             && self.conditions.iter().all(|condition| condition.holds(request, self.effect))
     }

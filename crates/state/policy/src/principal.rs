@@ -47,19 +47,16 @@ impl Principal {
 
     /// An `Allow` for an account only delegates the decision to its identity policies, so it matches no caller. A
     /// `Deny` for an account matches all of its users. Source: IAM user guide, Principal, on account principals.
-    pub fn applies_to_caller(&self, effect: Effect, request: &Request<'_>) -> bool {
+    pub fn applies_to_caller(&self, effect: Effect, request: &Request<'_>, any_account: bool) -> bool {
+        let is_own = |account: &AccountId| any_account || *account == request.account;
         if let Some(web) = request.web_identity() {
             return matches!(self, Principal::Federated(provider) if *provider == web.provider);
         }
         match self {
-            Principal::Account(account) => effect == Effect::Deny && *account == request.account,
-            Principal::User(account, name) => {
-                *account == request.account && name == request.user && request.session.is_none()
-            }
+            Principal::Account(account) => effect == Effect::Deny && is_own(account),
+            Principal::User(account, name) => is_own(account) && name == request.user && request.session.is_none(),
             Principal::Role(account, role, name) => request.session.is_some_and(|session| {
-                *account == request.account
-                    && *role == session.role
-                    && name.as_ref().is_none_or(|name| *name == session.name)
+                is_own(account) && *role == session.role && name.as_ref().is_none_or(|name| *name == session.name)
             }),
             Principal::Federated(_) | Principal::FederatedUser => false,
         }

@@ -1,5 +1,6 @@
 //! Table-driven tests on whole policy documents.
 
+mod accounts;
 mod conditions;
 mod evaluation;
 mod from_aws;

@@ -66,18 +66,20 @@ pub fn identity_warnings(text: &str, account: AccountId, served: &[String]) -> V
                 warnings.push(Warning::Action(name));
             }
         }
+        let account = Some(account).filter(|_| !statement.effect.restricts(statement.resources.is_negated));
         warnings.extend(statement.resources.names.into_iter().filter_map(|name| resource_warning(name, account)));
     }
     warnings
 }
 
-fn resource_warning(name: String, own: AccountId) -> Option<Warning> {
+/// `own` is `None` where the account is ignored.
+fn resource_warning(name: String, own: Option<AccountId>) -> Option<Warning> {
     let outline = Template::parse(&name).ok()?.outline();
     let ResourcePattern::Named { service, account, resource } = ResourcePattern::parse(&outline)? else { return None };
     if !RESOURCE_FORMS.into_iter().any(|(served, form)| service.matches(served) && resource.can_match(form)) {
         return Some(Warning::Resource(name));
     }
-    (!account.matches(&own.to_string())).then_some(Warning::Account { name, own })
+    own.filter(|own| !account.matches(&own.to_string())).map(|own| Warning::Account { name, own })
 }
 
 /// Checks the principals of a resource policy in the account `own`. Its actions and its resource need no warnings,
@@ -114,9 +116,13 @@ fn principal_warnings(
     is_user: impl Fn(&str) -> bool,
     is_role: impl Fn(&str) -> bool,
 ) -> Vec<Warning> {
-    let names = statements.into_iter().flat_map(|statement| statement.principals).flat_map(|(_, names)| names);
-    let warning = |name: String| match Principal::parse(&name)? {
-        Principal::Account(account) | Principal::User(account, _) | Principal::Role(account, ..) if account != own => {
+    let names = statements.into_iter().flat_map(|RawStatement { effect, principals, .. }| {
+        principals.into_iter().flat_map(|(_, names)| names).map(move |name| (name, effect.restricts(false)))
+    });
+    let warning = |(name, any_account): (String, bool)| match Principal::parse(&name)? {
+        Principal::Account(account) | Principal::User(account, _) | Principal::Role(account, ..)
+            if account != own && !any_account =>
+        {
             Some(Warning::Account { name, own })
         }
         Principal::Account(_) | Principal::Federated(_) => None,
