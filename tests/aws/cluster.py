@@ -39,6 +39,8 @@ GROUPS_PER_NODE = 2
 COORDINATION_LEVEL = 26
 # Below this feature level, the catalog has five voters only from seven nodes on.
 FIVE_VOTERS_LEVEL = 25
+# From this feature level on, two nodes keep two copies.
+PAIRS_LEVEL = 30
 # Who tells of panics in a log.
 PANICS = " anabranch_telemetry::panics: "
 # Entries that a replica may lack under load.
@@ -427,6 +429,8 @@ class Cluster:
         statuses = self.statuses()
         wrong = [f"node {identity} does not serve" for identity in expected if not statuses.get(identity, {}).get("ready")]
         level = max((status.get("cluster_feature_level") or 0 for status in statuses.values()), default=0)
+        if len(expected) == 2 and level >= PAIRS_LEVEL:
+            wanted = 2
         if wanted == REPLICAS and level >= COORDINATION_LEVEL and not self.coordination:
             wrong.append("the coordination group is missing")
         claims = self.claims(statuses)

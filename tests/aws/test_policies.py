@@ -145,7 +145,7 @@ class _Server(nodes.Node):
         for (name, secret), names in users:
             key = f'{{ access_key = "{name}", secret_key = "{secret}" }}'
             lines += ["[[users]]", f'name = "{name.lower()}"', f"keys = [{key}]"]
-            lines += [f"policies = {json.dumps(names)}"] if names is not None else []
+            lines += [f"policies = {json.dumps(names)}"] if names is not None else ["operator = true"]
         lines += ["[policies]", *(f"{name} = '''{json.dumps(policy)}'''" for name, policy in policies.items())]
         written = self.users.with_suffix(".new")
         written.write_text("\n".join(lines))
@@ -245,7 +245,7 @@ def users_with_policies_are_no_operators(server):
         command = [nodes.binary(), "node", "ls", "--endpoint", server.api]
         done = subprocess.run(command, capture_output=True, text=True, env=environment, timeout=60)
         assert done.returncode == code, done
-        assert code == 0 or "Only credentials without policies may call admin routes." in done.stderr
+        assert code == 0 or "Admin routes need a key with full access" in done.stderr
 
 
 def a_server_does_not_start_with_a_broken_users_file(tmp_path):

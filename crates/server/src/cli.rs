@@ -156,6 +156,9 @@ pub struct ClusterArgs {
     /// File containing the shared cluster secret (16 to 4,096 random bytes).
     #[arg(long, env = "ANABRANCH_SECRET_FILE", value_name = "FILE", value_parser = typed_path())]
     pub secret_file: Option<PathBuf>,
+    /// Talk to other nodes in plaintext, although there is a secret.
+    #[arg(long, env = "ANABRANCH_NO_PEER_ENCRYPTION", value_parser = BoolishValueParser::new())]
+    pub no_peer_encryption: bool,
     /// File containing the master keys of encrypted streams. Must be the same on all nodes [default: master-keys in
     /// --data-dir, created on the first start].
     #[arg(long, env = "ANABRANCH_KEY_FILE", value_name = "FILE", value_parser = typed_path())]
@@ -218,6 +221,7 @@ impl DevArgs {
             tls_names: self.tls_names,
             peer_listen: self.cluster.peer_listen,
             secret: self.cluster.secret()?,
+            encrypts_peers: !self.cluster.no_peer_encryption,
             peer_tls: None,
             advertise_peer: self.cluster.advertise_peer,
             cluster: match self.cluster.join {

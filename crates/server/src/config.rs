@@ -113,7 +113,9 @@ pub struct NodeConfig {
     pub listed_peers: Vec<HostPort>,
     /// The shared cluster secret.
     pub secret: Option<PeerSecret>,
-    /// Mutual TLS between nodes. `None` for plaintext.
+    /// The setting `cluster.encrypt`. It applies only with a secret.
+    pub encrypts_peers: bool,
+    /// The operator's certificates for TLS between nodes.
     pub peer_tls: Option<PeerTlsConfig>,
     /// The file with the master keys of encrypted streams.
     pub key_file: KeyFileChoice,

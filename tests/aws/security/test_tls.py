@@ -78,17 +78,17 @@ def _is_served(member, trusted=None, identity=None):
         connection.close()
 
 
-@pytest.mark.parametrize("is_encrypted", [False, True])
-def a_first_start_forms_a_cluster_without_a_warning_about_peers(cluster, authority, is_encrypted):
+@pytest.mark.parametrize("has_certificates", [False, True])
+def a_first_start_forms_a_cluster_without_a_warning_about_peers(cluster, authority, has_certificates):
     members = _members(cluster, 3)
-    if is_encrypted:
+    if has_certificates:
         for member, names in zip(members, [ANY_PEER, "IP:127.0.0.1", ANY_PEER], strict=True):
             _configure(member, authority, [authority], names=names)
     servers.start(cluster, members)
     cluster.wait_settled()
     for member in members:
         assert _logged(member, "(WARN|ERROR).*(cluster::wire|peer_tls|node::join)") == []
-        assert _is_served(member) != is_encrypted
+        assert not _is_served(member)
 
 
 @pytest.mark.skipif(proxies.lacking() is not None, reason="needs the fault proxy")
@@ -131,13 +131,13 @@ def only_a_trusted_certificate_is_served_and_each_cause_is_logged_once(cluster, 
 
 @pytest.mark.parametrize(
     ("fault", "remedy"),
-    [("name", "subject alternative names"), ("trust", "authority on the peer"), ("plaintext", "does not serve TLS")],
+    [("name", "subject alternative names"), ("trust", "authority on the peer"), ("none", "use mode accept")],
 )
 def a_node_that_cannot_connect_logs_the_remedy_once(cluster, authority, tmp_path, fault, remedy):
     caller, callee = _members(cluster, 2)
     other = Authority(tmp_path, "other-ca")
     _configure(caller, other if fault == "trust" else authority, [authority, other])
-    if fault != "plaintext":
+    if fault != "none":
         _configure(callee, authority, [authority], names="DNS:elsewhere.example" if fault == "name" else ANY_PEER)
     try:
         callee.launch()
@@ -233,7 +233,7 @@ def the_certificate_and_the_authorities_change_without_a_restart(cluster, author
     assert _is_served(member, second, new)
 
 
-def three_rolling_restarts_switch_tls_on_without_an_error(cluster, authority):
+def three_rolling_restarts_switch_to_own_certificates_without_an_error_or_plaintext(cluster, authority):
     members = _members(cluster, 3)
     servers.start(cluster, members)
     cluster.wait_settled()
@@ -256,6 +256,7 @@ def three_rolling_restarts_switch_tls_on_without_an_error(cluster, authority):
                     _configure(member, authority, [authority], mode)
                     member.start()
                     cluster.wait_settled()
+                    assert not _is_served(member)
                 finally:
                     done.set()
                 writing.result()

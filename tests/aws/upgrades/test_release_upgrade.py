@@ -6,6 +6,7 @@ The levels come from the two binaries. When a release adds a stored format, use 
 import contextlib
 import re
 from pathlib import Path
+from types import SimpleNamespace
 
 import boto3
 import clients
@@ -15,9 +16,11 @@ import pytest
 import servers
 import tiered
 import traffic
+from authorities import Authority
 from balancer import Balancer
 from cluster import free_address, wait_until
 from data_commands import Commands
+from peer_relays import PeerRelay, advertise
 from upgrading import cluster_level, configure, level_of, operator, wait_for_upgrade
 
 KEYS = (clients.ACCESS_KEY, clients.SECRET_KEY)
@@ -38,7 +41,7 @@ def _has_new_level(release):
     return level_of(release) < level_of(nodes.binary())
 
 
-def _start(cluster, release, count):
+def _start(cluster, release, count, prepare=lambda members: None):
     programs.run(release, "key", "new", "--file", cluster.key_file)
     tier = Path(cluster.key_file).with_name("tier")
     tier.mkdir()
@@ -46,9 +49,28 @@ def _start(cluster, release, count):
     members = configure(cluster, count, settings + f"[quotas]\nstream_stored_bytes = {2**40}\n")
     for member in members:
         member.start_command[0] = release
+    prepare(members)
     servers.start(cluster, members)
     cluster.wait_settled()
     return members
+
+
+@pytest.fixture(params=["secret", "certificates", "proxy"])
+def peers(request, tmp_path):
+    """How the nodes reach each other. The proxy cannot pass TLS."""
+
+    def prepare(members):
+        if request.param == "proxy":
+            advertise(members, [stack.enter_context(PeerRelay(member.peer, passes_tls=False)) for member in members])
+        if request.param == "certificates":
+            authority = Authority(tmp_path, "ca")
+            certificate, key = authority.issue(tmp_path / "peer")
+            table = f'[cluster.tls]\ncertificate = "{certificate}"\nkey = "{key}"\nauthority = "{authority.certificate}"\n'
+            for file in (Path(member.start_command[-1]) for member in members):
+                file.write_text(file.read_text() + table)
+
+    with contextlib.ExitStack() as stack:
+        yield SimpleNamespace(prepare=prepare, pass_tls=request.param != "proxy")
 
 
 def _restart(cluster, member, binary):
@@ -143,9 +165,9 @@ def _assert_no_rollback(cluster, member, release):
     cluster.wait_settled()
 
 
-def a_release_is_upgraded_under_load_rolled_back_upgraded_again_and_finished(make_cluster, release, tmp_path):
+def a_release_is_upgraded_under_load_rolled_back_upgraded_again_and_finished(peers, make_cluster, release, tmp_path):
     cluster = make_cluster()
-    first, second, last = members = _start(cluster, release, 3)
+    first, second, last = members = _start(cluster, release, 3, peers.prepare)
     new = nodes.binary()
     waits = _has_new_level(release)
     client = traffic.default_client(first.api, KEYS)
@@ -187,6 +209,15 @@ def a_release_is_upgraded_under_load_rolled_back_upgraded_again_and_finished(mak
 
         roll(new, *members)
         expect_wait(second, older_nodes=[], down_nodes=[])
+        if not peers.pass_tls:
+            link = f"node {first.id} reaches node {last.id} only without TLS"
+            wait_until(lambda: link in str(wait_for_upgrade(second)["obstacles"]), "the report of the link")
+            assert link in operator(second).error("upgrade", "finish")
+            assert link.encode() in operator(second).output("health", "--wait")
+            for member in members:
+                member.place = SimpleNamespace(environment={"ANABRANCH_SERVER_CLUSTER_ENCRYPT": "false"})
+            roll(new, *members)
+        expect_wait(second, older_nodes=[], down_nodes=[], obstacles=[])
         assert operator(second).json("upgrade", "finish") == {"cluster_feature_level": level_of(new)}
         assert {cluster_level(member) for member in members} == {level_of(new)}
         _check(last, "returned", tokens)
@@ -200,6 +231,22 @@ def a_release_is_upgraded_under_load_rolled_back_upgraded_again_and_finished(mak
             roll(release, first)
         assert not writers.take_errors()
     writers.assert_stored(client)
+
+
+def a_cluster_of_the_release_without_a_secret_keeps_its_members(make_cluster, release):
+    def remove_secret(members):
+        for file in (Path(member.start_command[-1]) for member in members):
+            file.write_text(re.sub(r"(?m)^secret_file = .*", "", file.read_text()))
+
+    cluster = make_cluster(groups=1)
+    first, _, last = members = _start(cluster, release, 3, remove_secret)
+    tokens = _write(first, "before")
+    for member in members:
+        _restart(cluster, member, nodes.binary())
+    wait_for_upgrade(first, older_nodes=[], down_nodes=[])
+    operator(first).output("upgrade", "finish")
+    _restart(cluster, last, nodes.binary())
+    _check(last, "before", tokens)
 
 
 def _subscribe(member, arn, name):

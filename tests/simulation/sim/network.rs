@@ -1,7 +1,7 @@
 //! Implements the peer transport on turmoil's network.
 
 use crate::bandwidth::Bandwidth;
-use anabranch_cluster::{PeerListener, PeerNetwork, PeerStream};
+use anabranch_cluster::{PeerListener, PeerNetwork, PeerStream, Protection};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use std::io;
@@ -54,8 +54,8 @@ impl PeerNetwork for SimulatedNetwork {
     }
 
     /// Checksums add buffering, which matters on a limited link.
-    fn needs_checksums(&self) -> bool {
-        self.0.is_some()
+    fn protections(&self) -> &'static [Protection] {
+        if self.0.is_some() { &[Protection::Checksums, Protection::None] } else { &[Protection::None] }
     }
 }
 

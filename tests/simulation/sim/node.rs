@@ -542,5 +542,11 @@ async fn start_metadata_group(
 }
 
 fn joining(identity: &Identity, catalog: &Arc<dyn MetadataNode>, view: &ViewWatch, env: &Env) -> Arc<dyn JoinNode> {
-    Arc::new(Joining { cluster: identity.cluster, metadata: Arc::clone(catalog), view: view.clone(), env: env.clone() })
+    Arc::new(Joining {
+        cluster: identity.cluster,
+        admits_new_nodes: true,
+        metadata: Arc::clone(catalog),
+        view: view.clone(),
+        env: env.clone(),
+    })
 }

@@ -60,6 +60,9 @@ pub struct UpgradeStatus {
     pub down_nodes: Vec<u64>,
     /// The reporting node's settings and policies that the older build would reject, in one sentence each.
     pub warnings: Vec<String>,
+    /// What must change before the upgrade can finish, in one sentence each. They can name users.
+    #[serde(default)]
+    pub obstacles: Vec<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -162,7 +162,7 @@ impl HttpServer {
                     .finish(Outcome::Denied(ErrorCode::AccessDenied.name()));
                 return Err(access_denied(match caller.session {
                     Some(_) => "Admin routes need a role with operator = true, and no session policy.",
-                    None => "Only credentials without policies may call admin routes.",
+                    None => "Admin routes need a key with full access, or a user with operator = true.",
                 }));
             }
         }

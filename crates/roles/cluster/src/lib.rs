@@ -69,8 +69,8 @@ pub use vitals::{
     LargePackets, NodeCondition, NodeVitals, PeerPath, PoolShortage, SurveySummary, TierAccess, UsersFileState, Vitals,
 };
 pub use wire::{
-    JoinFailed, KnownPeers, PeerAddress, PeerLinks, PeerListener, PeerNetwork, PeerOptions, PeerServer, PeerServices,
-    PeerStream, Peers, RejectedField, Rejection, RemoteMetadata, RemoteStorage, Replicas, Role, SecretTooShort,
-    SharedSecret, SourceAddresses, TcpNetwork, join,
+    ChannelBinding, JoinFailed, KnownPeers, PeerAddress, PeerLinks, PeerListener, PeerNetwork, PeerOptions, PeerServer,
+    PeerServices, PeerStream, Peers, Protection, RejectedField, Rejection, RemoteMetadata, RemoteStorage, Replicas,
+    Role, SecretTooShort, Secured, SharedSecret, SourceAddresses, TcpNetwork, join,
 };
 pub use writable::{Hold, Writable};

@@ -24,7 +24,7 @@ mod watched;
 
 pub use client::{JoinFailed, PeerLinks, RemoteMetadata, RemoteStorage, join};
 pub use config::PeerOptions;
-pub use network::{PeerListener, PeerNetwork, PeerStream, TcpNetwork};
+pub use network::{ChannelBinding, PeerListener, PeerNetwork, PeerStream, Protection, Secured, TcpNetwork};
 pub use peers::{KnownPeers, PeerAddress, Peers};
 pub use rejection::{RejectedField, Rejection};
 pub use secret::{SecretTooShort, SharedSecret};

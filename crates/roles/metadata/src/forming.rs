@@ -4,7 +4,9 @@
 
 use crate::controllers::placement::down_nodes;
 use crate::metadata::Metadata;
-use anabranch_catalog::{COPIES, CommandKind, Group, Node, NodeRole, PlacementOptions, ShardMap, members_wanted};
+use anabranch_catalog::{
+    COPIES, CommandKind, Group, Node, NodeRole, PlacementOptions, ShardMap, has_pairs, members_wanted,
+};
 use anabranch_cluster::{Cause, NodeError};
 use anabranch_types::GroupId;
 use std::sync::Arc;
@@ -30,9 +32,12 @@ impl ListedPeers {
         if self.0.is_empty() || map.streams().next().is_some() {
             return false;
         }
-        let will_replicate = |role| {
+        let expected_copies = |role| {
             let staying = map.nodes().filter(|node| node.state.keeps_replicas() && node.roles.has(role));
-            staying.count() + self.missing(map) >= COPIES
+            match staying.count() + self.missing(map) {
+                2 if !has_pairs(map) => 1,
+                nodes => nodes.min(COPIES),
+            }
         };
         let voters = map.group(GroupId::METADATA).map_or(0, |catalog| catalog.members().count());
 
@@ -41,8 +46,8 @@ impl ListedPeers {
             map.is_available(group.id)
                 && group.members().count() < members_wanted(map, &PlacementOptions::default(), group)
         };
-        (will_replicate(NodeRole::Metadata) && voters < COPIES)
-            || (will_replicate(NodeRole::Storage) && map.copies() < COPIES)
+        voters < expected_copies(NodeRole::Metadata)
+            || map.copies() < expected_copies(NodeRole::Storage)
             || (all_respond && map.data_groups().any(is_growing))
     }
 }

@@ -13,6 +13,8 @@ use std::sync::Arc;
 /// catalog's leader may have stale addresses for each other.
 pub struct Joining {
     pub cluster: ClusterId,
+    /// False for a server without a secret. Any user of its machine could join, and read every record.
+    pub admits_new_nodes: bool,
     /// Proposes the catalog commands.
     pub metadata: Arc<dyn MetadataNode>,
     /// This node's view of the catalog.
@@ -28,6 +30,12 @@ impl JoinNode for Joining {
             if addresses.peer().is_empty() {
                 let reason = "a joining node needs a peer listener".to_owned();
                 return Ok(JoinReply::Rejected { reason });
+            }
+
+            if caller.is_joining() && !self.admits_new_nodes {
+                let reason = "a server without a cluster secret admits no new node: stop all its cluster's nodes, and \
+                              start them and this one with the same secret";
+                return Ok(JoinReply::Rejected { reason: reason.to_owned() });
             }
 
             let mut node = caller.node;

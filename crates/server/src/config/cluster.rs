@@ -98,6 +98,7 @@ impl NodeConfig {
             ),
             ("cluster.tls", listens || self.peer_tls.is_none(), "needs peer_listen"),
             ("cluster.tls", self.secret.is_some() || self.peer_tls.is_none(), "needs a cluster secret"),
+            ("cluster.encrypt", self.encrypts_peers || self.peer_tls.is_none(), "cannot be false with cluster.tls"),
             ("cluster.zone", zone_fits(&self.zone), "must be at most 64 characters of [A-Za-z0-9._-]"),
             (
                 "cluster.election_timeout_ms",

@@ -23,6 +23,7 @@ pub(super) struct ClusterFile {
     #[serde(deserialize_with = "super::file::parsed")]
     pub(super) name: Option<NodeName>,
     pub(super) rejoin_when_removed: bool,
+    pub(super) encrypt: Option<bool>,
     pub(super) tls: Option<super::PeerTlsConfig>,
     secret_file: Option<PathBuf>,
     election_timeout_ms: Option<u64>,

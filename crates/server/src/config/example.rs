@@ -62,7 +62,7 @@ drain_timeout_seconds = 30
 # credentials_file = "/etc/anabranch/credentials.toml"
 
 # Credentials with full access. Clients sign their requests with AWS Signature Version 4.
-# Replace this pair before you expose the port.
+# This key is disabled until you replace its secret with the output of `openssl rand -hex 32`.
 [[credentials]]
 access_key = "anabranch"
 secret_key = "replace-this-secret"
@@ -76,8 +76,8 @@ secret_key = "replace-this-secret"
 # client_authority = "/etc/anabranch/clients.crt"
 
 [cluster]
-# The address for other nodes. Omit it for a standalone node. A non-loopback address requires a
-# cluster secret.
+# The address for other nodes. Omit it for a standalone node. Without a cluster secret, it must be
+# a loopback address, and no node can join.
 # peer_listen = "127.0.0.1:4569"
 # The HOST:PORT at which other nodes reach this one. Defaults to peer_listen, and is required if
 # that is a wildcard address.
@@ -85,6 +85,8 @@ secret_key = "replace-this-secret"
 # A file containing the shared cluster secret (16 to 4,096 random bytes). Without it, the secret is
 # read from the variable ANABRANCH_SECRET.
 # secret_file = "/etc/anabranch/cluster.secret"
+# Nodes use TLS that is bound to the secret. Turn it off only if a service mesh encrypts their traffic.
+# encrypt = true
 # The node's failure domain. The replicas of a group are spread across zones.
 # zone = "rack-1"
 # What `anabranch node ls` calls this node. Defaults to the host name.
@@ -113,7 +115,7 @@ snapshot_bytes_per_second = 67108864
 # node_id = 1
 # Instead of nodes: join an existing cluster through these peer addresses, tried in order.
 # join = ["node-1.example:4569", "node-2.example:4569"]
-# Mutual TLS between nodes, in addition to the cluster secret. The three PEM files are reloaded when
+# Your own certificates between nodes, in addition to the secret. The three PEM files are reloaded when
 # they change. The certificate must name the advertised host or anabranch-peer.
 # tls.certificate = "/etc/anabranch/peer.crt"
 # tls.key = "/etc/anabranch/peer.key"

@@ -204,6 +204,7 @@ impl FileConfig {
                 .cluster
                 .snapshot_bytes_per_second
                 .unwrap_or(super::SNAPSHOT_BYTES_PER_SECOND_DEFAULT),
+            encrypts_peers: self.cluster.encrypt.unwrap_or(true),
             peer_tls: self.cluster.tls.clone(),
             key_file: self.encryption.key_file.map_or(KeyFileChoice::None, KeyFileChoice::Given),
             compresses_before_encryption: self.encryption.compress,

@@ -47,6 +47,7 @@ const CONFIGURATION_KEYS: &Keys = &[
     (27, "cluster", "connection_lifetime_seconds"),
     (29, "", "kcl_event_interval_ms"),
     (29, "encryption", "compress"),
+    (30, "cluster", "encrypt"),
 ];
 
 const USERS_KEYS: &Keys = &[
@@ -57,6 +58,7 @@ const USERS_KEYS: &Keys = &[
     (16, "", "roles issuers session_keys"),
     (16, "roles", "name policies trust_policy operator max_session_seconds"),
     (16, "issuers", "issuer audiences jwks_file jwks_url ca_file bearer_token_file refresh_seconds"),
+    (30, "users", "operator"),
 ];
 
 /// From this level, `cluster.nodes` accepts plain addresses, and a policy may start with a byte order mark.

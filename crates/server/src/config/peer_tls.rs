@@ -11,20 +11,20 @@ pub struct PeerTlsConfig {
     pub key: PathBuf,
     /// The CAs that issue the certificates of all nodes.
     pub authority: PathBuf,
-    /// Whether plaintext is still in use.
+    /// Whether some nodes still lack a certificate.
     #[serde(default)]
     pub mode: PeerTlsMode,
 }
 
-/// The steps from plaintext to TLS. Nodes in adjacent steps can connect to each other.
+/// The steps to the operator's certificates. Nodes in adjacent steps can connect to each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum PeerTlsMode {
-    /// Serve TLS and plaintext, and connect with plaintext.
+    /// Serve callers with and without a certificate, and connect without one.
     Accept,
-    /// Serve TLS and plaintext, and connect with TLS.
+    /// Serve both, and connect with the certificate.
     Prefer,
-    /// Use TLS only.
+    /// Use only certificates.
     #[default]
     Require,
 }

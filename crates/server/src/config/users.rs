@@ -9,6 +9,7 @@ mod roles;
 use super::typed_files::read_text;
 use super::{Access, ConfigError, Credential, NodeConfig, Secret, Violation};
 use crate::file_watch::ChangeDetector;
+use anabranch_catalog::EXPLICIT_OPERATORS_LEVEL;
 use anabranch_gateway::served_actions;
 use anabranch_policy::{Policy, identity_warnings};
 use anabranch_sessions::{Directory, IssuerConfig};
@@ -20,6 +21,8 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+const OPERATOR_RULE: &str = "an operator has full access, so it cannot have policies";
+
 /// A user in the users file.
 #[derive(Debug, Clone)]
 pub struct User {
@@ -27,6 +30,8 @@ pub struct User {
     pub name: Arc<str>,
     /// The user's policies. `None` allows everything.
     pub policies: Option<Arc<[Policy]>>,
+    /// Whether it has neither `policies` nor `operator`. It then has no rights, or below feature level 30 all.
+    pub is_implicit_operator: bool,
     /// The user's access keys. Empty for a user who only has a certificate.
     pub keys: Vec<Credential>,
 }
@@ -61,8 +66,15 @@ struct RawUsersFile {
 struct RawUser {
     name: String,
     policies: Option<Vec<String>>,
+    operator: Option<bool>,
     #[serde(default)]
     keys: Vec<Credential>,
+}
+
+impl RawUser {
+    fn is_implicit_operator(&self) -> bool {
+        self.policies.is_none() && self.operator.is_none()
+    }
 }
 
 /// Polls the users file for changes.
@@ -101,6 +113,12 @@ impl UsersFile {
         let served = served_actions();
         let keys = raw.users.iter().flat_map(|user| &user.keys).filter_map(Credential::warning);
         let mut lines: Vec<_> = keys.map(|warning| format!("{path}: {warning}")).collect();
+        lines.extend(raw.users.iter().filter(|user| user.is_implicit_operator()).map(|RawUser { name, .. }| {
+            format!(
+                "{path}: the user {name} has no policies, so it has no rights from feature level \
+                 {EXPLICIT_OPERATORS_LEVEL}. Give it policies, or operator = true once no node is older than 0.8.0"
+            )
+        }));
         for (name, policy) in &raw.policies {
             let warnings = identity_warnings(policy, account, &served);
             lines.extend(warnings.iter().map(|warning| format!("{path}: policy {name:?}: {warning}")));
@@ -145,8 +163,17 @@ fn users(path: &Path, text: &str, own: &[Credential]) -> Result<UsersAndRoles, C
                 .cloned()
                 .ok_or_else(|| to_error(Violation { key: "users.policies", element, rule: rule() }))
         };
-        let policies = user.policies.as_ref().map(|names| names.iter().map(named).collect::<Result<Arc<[_]>, _>>());
-        users.push(User { name: user.name.as_str().into(), policies: policies.transpose()?, keys: user.keys.clone() });
+        let policies = user.policies.iter().flatten().map(named).collect::<Result<Arc<[_]>, _>>()?;
+        let is_operator = user.operator == Some(true);
+        if is_operator && !policies.is_empty() {
+            return Err(to_error(Violation { key: "users.operator", element, rule: OPERATOR_RULE.into() }));
+        }
+        users.push(User {
+            name: user.name.as_str().into(),
+            policies: (!is_operator).then_some(policies),
+            is_implicit_operator: user.is_implicit_operator(),
+            keys: user.keys.clone(),
+        });
     }
     let directory = roles::directory(&raw, &policies).map_err(to_error)?;
     Ok(UsersAndRoles { users, directory, digest: digest::of(text) })

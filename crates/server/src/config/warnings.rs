@@ -19,6 +19,7 @@ impl NodeConfig {
         let others = [
             excess.map(|excess| format!("{excess}. The kernel may kill the node under load")),
             self.secret.as_ref().and_then(|secret| secret.warning()).map(str::to_owned),
+            self.missing_secret_warning(),
             self.key_file_error(),
             self.key_file_path().and_then(|path| key_file_mode_warning(&path)),
             self.data_dir_warning(),
@@ -60,6 +61,14 @@ impl NodeConfig {
         created.exists().then_some(created)
     }
 
+    fn missing_secret_warning(&self) -> Option<String> {
+        (!self.is_dev && self.peer_listen.is_some() && self.secret.is_none()).then(|| {
+            "cluster.peer_listen has no secret, so no new node can join, and other programs on this machine can pose \
+             as a node: set cluster.secret_file"
+                .to_owned()
+        })
+    }
+
     fn cap_warning(&self) -> Option<String> {
         let bytes = self.quotas.stream_stored_bytes;
         (1..PLAUSIBLE_CAP_BYTES_MIN).contains(&bytes).then(|| {
@@ -95,14 +104,20 @@ impl NodeConfig {
 }
 
 impl Credential {
-    /// Anyone can use an example secret. White space around a pasted secret makes every signature fail.
+    /// Whether the manual shows its secret, so that it must open nothing.
+    pub fn is_published(&self) -> bool {
+        let secret = self.secret_key.expose().trim();
+        secret.starts_with(EXAMPLE_SECRET_PREFIX) || secret == "SECRET"
+    }
+
+    /// White space around a pasted secret makes every signature fail.
     pub(super) fn warning(&self) -> Option<String> {
         let secret = self.secret_key.expose();
-        if secret.trim().starts_with(EXAMPLE_SECRET_PREFIX) || secret == "SECRET" {
+        if self.is_published() {
             let key = &self.access_key;
             return Some(format!(
-                "the secret key of {key} is an example from the manual: replace it with the output of \
-                 `openssl rand -hex 32`"
+                "the access key {key} is disabled, because its secret is an example from the manual: replace that \
+                 with the output of `openssl rand -hex 32`"
             ));
         }
         (secret != secret.trim())

@@ -73,6 +73,7 @@ impl Operations for NodeOperations {
             let mut health = Diagnosis::new(self.this, &survey.map, self.own_metadata.vitals(), now).health(&survey);
             health.problems.extend(survey.stalled_reshards(self.env.now()));
             survey.add_aged_groups(&mut health);
+            health.warnings.extend(self.upgrade.obstacle_warnings());
             if self.expects_redundancy {
                 health.missing_redundancy = survey.missing_redundancy();
                 health.uneven_zones = survey.uneven_zones();

@@ -8,6 +8,7 @@ mod certificate;
 use super::admin::{NodeOperations, Reporter};
 use super::error::StartError;
 use super::roles::Roles;
+use super::upgrade::ImplicitOperators;
 use super::vitals::UsersFileProbe;
 use crate::config::{Access, NodeConfig};
 use crate::data_dir::DataDir;
@@ -183,6 +184,18 @@ impl Frontends {
     pub(super) fn limit_connections(&self, config: &NodeConfig, node: NodeId, view: ViewWatch) {
         let follow = OpenFiles::of(config).follow(node, view, Arc::clone(&self.server));
         self.env.tasks.spawn_until_stopped("open_files", OnFailure::ShutDown, follow);
+    }
+
+    /// The cluster's feature level decides the rights of a user without policies.
+    pub(super) fn follow_level(&self, view: ViewWatch) {
+        if let Some(callers) = &self.callers {
+            callers.view.get_or_init(|| view);
+        }
+    }
+
+    pub(super) fn implicit_operators(&self) -> ImplicitOperators {
+        let callers = self.callers.clone();
+        Box::new(move || callers.as_ref().map(|callers| callers.implicit_operators()).unwrap_or_default())
     }
 
     /// Reports the users file. A gateway without one differs from the nodes that have one, but other roles need none.

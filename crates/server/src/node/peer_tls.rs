@@ -1,111 +1,141 @@
-//! Mutual TLS between nodes, behind the cluster crate's [`PeerNetwork`] and [`PeerListener`].
+//! TLS between nodes, behind the cluster crate's [`PeerNetwork`] and [`PeerListener`] (ADR 0035).
 //!
-//! TLS encrypts the traffic and proves that a trusted CA issued the other side's certificate. The cluster secret still
-//! proves which node that is. The cluster crate limits the time and the number of handshakes.
+//! A connection has one of three forms. With the operator's certificates, TLS verifies both ends. Without them, it is
+//! *bound*: the greeting proves that the other end of this very connection knows the secret. The third is plaintext.
+//! The cluster crate limits the time and the number of handshakes.
 
+mod bound;
 mod credentials;
 mod failures;
+mod own;
+mod plaintext;
+mod read_ahead;
 
-use super::certificate_expiry;
-use crate::config::{ClusterStart, NodeConfig, PeerTlsConfig, PeerTlsMode};
-use crate::file_watch::{self, ChangeDetector};
-use anabranch_cluster::{PeerListener, PeerNetwork, PeerStream, TcpNetwork};
+pub(super) use own::check_files;
+
+use crate::config::{NodeConfig, PeerTlsMode};
+use anabranch_cluster::{PeerListener, PeerNetwork, PeerStream, Protection, Secured, TcpNetwork, ViewWatch};
 use anabranch_http::TlsError;
-use anabranch_runtime::{Env, OnFailure};
+use anabranch_runtime::Env;
 use anabranch_types::Timestamp;
-use arc_swap::ArcSwap;
-use credentials::{Credentials, server_name};
-use failures::{Direction, FailureLog, certificate_remedy};
+use bound::BoundTls;
+use credentials::server_name;
+use failures::{Direction, FailureLog};
 use futures::FutureExt;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, ready};
+use own::OwnCertificates;
+use plaintext::{Plaintext, PlaintextRule};
+use read_ahead::ReadAhead;
+use rustls::server::Acceptor;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 use std::{fmt, io};
 use tokio::io::AsyncBufReadExt;
 use tokio::net::{TcpListener, TcpStream};
-use tokio_rustls::{TlsAcceptor, TlsConnector};
+use tokio_rustls::{LazyConfigAcceptor, TlsConnector};
 
 /// The first byte that a TLS client sends. An HTTP/2 client sends `P`. Source: RFC 8446, section 5.1.
 const HANDSHAKE_RECORD: u8 = 22;
-const REJECTED: &str = "other nodes will reject this node's certificate in cluster.tls";
+/// How long a handshake may take if plaintext can follow. A proxy may ignore it, and a connection has two seconds.
+const TRIAL_MAX: Duration = Duration::from_secs(1);
 
-type Secured = io::Result<Box<dyn PeerStream>>;
-
-/// The TLS state of a node. Clones share it.
+/// The TLS state of a node that has a secret. Clones share it.
 #[derive(Clone)]
 pub(super) struct PeerTls {
-    mode: PeerTlsMode,
-    credentials: Arc<ArcSwap<Credentials>>,
+    own: Option<Arc<OwnCertificates>>,
+    bound: BoundTls,
+    rule: PlaintextRule,
     failures: Arc<FailureLog>,
 }
 
 impl PeerTls {
-    /// Reads the files, and reloads them until `env` stops. `advertised` is this node's `host:port`.
+    /// Reloads the files of `cluster.tls` until `env` stops. `advertised` is this node's `host:port`.
     ///
     /// # Errors
     /// [`TlsError`] if a file is invalid.
-    pub fn open(config: &PeerTlsConfig, advertised: String, env: &Env) -> Result<Self, TlsError> {
-        let mut files = Files { config: config.clone(), advertised, seen: ChangeDetector::default() };
-        let first = files.poll().expect("the first poll always loads the files")?;
-        let credentials = Arc::new(ArcSwap::from_pointee(first));
-        let watched = Arc::clone(&credentials);
-        certificate_expiry::watch(env, "cluster.tls.certificate", move || watched.load().expiry);
-
-        let current = Arc::clone(&credentials);
-        let replace = move |loaded: Result<Credentials, TlsError>| match loaded {
-            Ok(loaded) => {
-                current.store(Arc::new(loaded));
-                tracing::info!("reloaded the files of cluster.tls");
-            }
-            Err(error) => {
-                tracing::error!(%error, "the new files of cluster.tls are invalid; keeping the previous ones")
-            }
-        };
-        env.tasks.spawn("peer_tls_files", OnFailure::Log, file_watch::watch(files, Files::poll, replace, env.clone()));
-        Ok(PeerTls { mode: config.mode, credentials, failures: Arc::new(FailureLog::new(Arc::clone(&env.clock))) })
+    pub fn open(config: &NodeConfig, advertised: String, env: &Env) -> Result<Self, TlsError> {
+        let own = config.peer_tls.as_ref().map(|files| OwnCertificates::open(files, advertised, env));
+        Ok(PeerTls {
+            own: own.transpose()?.map(Arc::new),
+            bound: BoundTls::generate()?,
+            rule: PlaintextRule::new(config.encrypts_peers),
+            failures: Arc::new(FailureLog::new(Arc::clone(&env.clock))),
+        })
     }
 
-    /// The earliest expiry in the certificate chain that is in use.
+    pub fn follow_level(&self, view: ViewWatch) {
+        self.rule.follow_level(view);
+    }
+
+    /// The earliest expiry in the chain of the operator's certificate.
     pub fn expiry(&self) -> Option<Timestamp> {
-        self.credentials.load().expiry
+        self.own.as_ref()?.credentials.load().expiry
     }
 
-    async fn connect_tls(self, stream: Box<dyn PeerStream>, address: String, to: SocketAddr) -> Secured {
-        let connector = TlsConnector::from(Arc::clone(&self.credentials.load().client));
-        let handshake = async {
-            let mut stream = connector.connect(server_name(&address), stream).await?;
-            // In TLS 1.3 the server checks the client's certificate after the client has finished. Wait for its alert,
-            // or for the settings that an HTTP/2 server sends first.
-            stream.fill_buf().await?;
-            Ok::<_, io::Error>(stream)
+    /// The certificates with which this node connects.
+    fn presented(&self) -> Option<&OwnCertificates> {
+        self.own.as_deref().filter(|own| own.mode != PeerTlsMode::Accept)
+    }
+
+    async fn connect_tls(self, stream: Box<dyn PeerStream>, address: String, to: SocketAddr) -> io::Result<Secured> {
+        let stream = ReadAhead::new(stream);
+        let result = match (self.presented(), self.rule.current()) {
+            (Some(own), _) => connect_verified(own, stream, &address).await,
+            // Until the level rises, the upgrade reports the links without TLS.
+            (None, Plaintext::Preferred | Plaintext::DuringUpgrade) => {
+                return tokio::time::timeout(TRIAL_MAX, self.bound.connect(stream)).await?;
+            }
+            (None, Plaintext::LevelUnknown | Plaintext::Rejected) => self.bound.connect(stream).await,
         };
-        let result = handshake.await;
         self.failures.observe(Direction::Outgoing, to, result.as_ref().err());
-        Ok(Box::new(result?))
+        result
     }
 
-    async fn accept_any(self, stream: TcpStream, origin: SocketAddr) -> Secured {
+    async fn accept_any(self, stream: TcpStream, origin: SocketAddr) -> io::Result<Secured> {
         let mut first = [0];
         if stream.peek(&mut first).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        if first != [HANDSHAKE_RECORD] {
-            if self.mode == PeerTlsMode::Require {
-                self.failures.plaintext(origin);
-                return Err(io::Error::new(io::ErrorKind::PermissionDenied, "TLS is required"));
-            }
-            return Ok(Box::new(stream));
+        if first == [HANDSHAKE_RECORD] {
+            let result = self.accept_tls(ReadAhead::new(Box::new(stream))).await;
+            self.failures.observe(Direction::Incoming, origin, result.as_ref().err());
+            return result;
         }
-        let acceptor = TlsAcceptor::from(Arc::clone(&self.credentials.load().server));
-        let result = acceptor.accept(stream).await;
-        self.failures.observe(Direction::Incoming, origin, result.as_ref().err());
-        Ok(Box::new(result?))
+
+        if self.required().is_some() || self.rule.current() == Plaintext::Rejected {
+            self.failures.plaintext(origin, self.required().is_some());
+            return Err(io::Error::new(io::ErrorKind::PermissionDenied, "TLS is required"));
+        }
+        Ok(self.rule.until_rejected(Box::new(stream)).into())
     }
+
+    /// The certificates, if every caller needs one.
+    fn required(&self) -> Option<&OwnCertificates> {
+        self.own.as_deref().filter(|own| own.mode == PeerTlsMode::Require)
+    }
+
+    async fn accept_tls(&self, stream: ReadAhead) -> io::Result<Secured> {
+        let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
+        let own = if bound::is_requested(&start.client_hello()) { self.required() } else { self.own.as_deref() };
+        let Some(own) = own else { return self.bound.accept(start).await };
+        let config = Arc::clone(&own.credentials.load().server);
+        Ok(Secured { stream: Box::new(start.into_stream(config).await?), binding: None })
+    }
+}
+
+async fn connect_verified(own: &OwnCertificates, stream: ReadAhead, address: &str) -> io::Result<Secured> {
+    let connector = TlsConnector::from(Arc::clone(&own.credentials.load().client));
+    let mut stream = connector.connect(server_name(address), stream).await?;
+    // In TLS 1.3 the server checks the client's certificate after the client has finished. Wait for its alert, or for
+    // the settings that an HTTP/2 server sends first.
+    stream.fill_buf().await?;
+    Ok(Secured { stream: Box::new(stream), binding: None })
 }
 
 impl fmt::Debug for PeerTls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "PeerTls({:?})", self.mode)
+        write!(f, "PeerTls({:?})", self.own.as_ref().map(|own| own.mode))
     }
 }
 
@@ -114,47 +144,32 @@ impl PeerNetwork for PeerTls {
         TcpNetwork.resolve(address)
     }
 
-    fn connect(&self, to: SocketAddr) -> BoxFuture<'static, Secured> {
+    fn connect(&self, to: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn PeerStream>>> {
         TcpNetwork.connect(to)
     }
 
-    fn needs_checksums(&self) -> bool {
-        matches!(self.mode, PeerTlsMode::Accept)
+    fn protections(&self) -> &'static [Protection] {
+        if self.presented().is_some() { &[Protection::Tls] } else { self.rule.current().protections() }
     }
 
-    fn secure(&self, stream: Box<dyn PeerStream>, address: &str, to: SocketAddr) -> BoxFuture<'static, Secured> {
-        match self.mode {
-            PeerTlsMode::Accept => TcpNetwork.secure(stream, address, to),
-            PeerTlsMode::Prefer | PeerTlsMode::Require => {
-                self.clone().connect_tls(stream, address.to_owned(), to).boxed()
-            }
+    fn secure(
+        &self,
+        stream: Box<dyn PeerStream>,
+        protection: Protection,
+        address: &str,
+        to: SocketAddr,
+    ) -> BoxFuture<'static, io::Result<Secured>> {
+        if protection == Protection::Tls {
+            return self.clone().connect_tls(stream, address.to_owned(), to).boxed();
         }
+        if self.rule.current() == Plaintext::LevelUnknown {
+            self.failures.fallback(to);
+        }
+        ready(Ok(self.rule.until_rejected(stream).into())).boxed()
     }
 }
 
-/// Loads the files as a start does. Returns a warning about a fault with which the nodes can still connect.
-///
-/// # Errors
-/// If a file is invalid, or the nodes could not connect.
-pub(super) fn check_files(config: &NodeConfig) -> anyhow::Result<Option<String>> {
-    let Some(tls) = &config.peer_tls else { return Ok(None) };
-    let advertised = config.peer_listen.map(|bound| config.advertised_peer(bound)).unwrap_or_default();
-    let Some(error) = Credentials::load(tls, &advertised)?.rejection else { return Ok(None) };
-    let problem = format!("{REJECTED}: {error}; {}", certificate_remedy(&error));
-
-    let is_valid_at = |address: &str| Credentials::load(tls, address).is_ok_and(|loaded| loaded.rejection.is_none());
-    let cuts_off_peers = match &config.cluster {
-        _ if tls.mode == PeerTlsMode::Accept => false,
-        // The check may stand in for the listed nodes under another host name, as the chart's hook does.
-        ClusterStart::Join(nodes) => nodes.len() > 1 && !nodes.iter().any(|node| is_valid_at(node.as_str())),
-        ClusterStart::Static { nodes, .. } => nodes.len() > 1,
-        _ => false,
-    };
-    anyhow::ensure!(!cuts_off_peers, problem);
-    Ok(Some(problem))
-}
-
-/// The peer port, with TLS if it is configured.
+/// The peer port, with TLS if the node has a secret.
 pub(super) struct PeerPort {
     pub listener: TcpListener,
     pub tls: Option<PeerTls>,
@@ -167,30 +182,10 @@ impl PeerListener for PeerPort {
         PeerListener::accept(&mut self.listener).await
     }
 
-    fn secure(&self, stream: TcpStream, origin: SocketAddr) -> BoxFuture<'static, Secured> {
+    fn secure(&self, stream: TcpStream, origin: SocketAddr) -> BoxFuture<'static, io::Result<Secured>> {
         match &self.tls {
             Some(tls) => tls.clone().accept_any(stream, origin).boxed(),
             None => self.listener.secure(stream, origin),
         }
-    }
-}
-
-/// The three files, and their contents at the last poll.
-struct Files {
-    config: PeerTlsConfig,
-    advertised: String,
-    seen: ChangeDetector<[Option<Vec<u8>>; 3]>,
-}
-
-impl Files {
-    /// Loads the files if they have changed.
-    fn poll(&mut self) -> Option<Result<Credentials, TlsError>> {
-        let PeerTlsConfig { certificate, key, authority, .. } = &self.config;
-        let is_new = self.seen.is_new(file_watch::contents([certificate, key, authority]));
-        let loaded = is_new.then(|| Credentials::load(&self.config, &self.advertised))?;
-        if let Ok(Credentials { rejection: Some(error), .. }) = &loaded {
-            tracing::warn!(%error, remedy = certificate_remedy(error), "{REJECTED}");
-        }
-        Some(loaded)
     }
 }

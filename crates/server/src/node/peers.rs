@@ -36,7 +36,8 @@ impl PeerTransport {
     /// [`StartError::PeerTls`] if they are invalid.
     pub(super) fn open(config: &NodeConfig, bound: Bound, env: &Env) -> Result<Self, StartError> {
         let listens_at = bound.peer.map(|bound| config.advertised_peer(bound)).unwrap_or_default();
-        let tls = config.peer_tls.as_ref().map(|files| PeerTls::open(files, listens_at.clone(), env));
+        let has_peers = config.secret.is_some() && bound.peer.is_some();
+        let tls = has_peers.then(|| PeerTls::open(config, listens_at.clone(), env));
         let tls = tls.transpose().map_err(StartError::PeerTls)?;
         let secret = config.secret.as_ref().map(PeerSecret::shared);
         let mut options = PeerOptions { secret, listens_at, ..PeerOptions::default() };
@@ -49,6 +50,13 @@ impl PeerTransport {
     /// The options for one identity of this node. The removal of an earlier identity does not apply to it.
     pub(super) fn options(&self) -> PeerOptions {
         PeerOptions { removed: Arc::default(), vitals: Arc::default(), ..self.options.clone() }
+    }
+
+    /// The cluster's feature level decides whether plaintext is allowed.
+    pub(super) fn follow_level(&self, view: ViewWatch) {
+        if let Some(tls) = &self.tls {
+            tls.follow_level(view);
+        }
     }
 
     pub(super) fn certificate_expiry(&self) -> Option<Timestamp> {

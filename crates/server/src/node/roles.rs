@@ -38,7 +38,14 @@ pub(super) struct Roles {
 
 impl Roles {
     /// Connects the roles and serves them to peers.
-    pub fn start(identity: Identity, net: PeerNet, metadata: Metadata, storage: Arc<Storage>, env: Env) -> Self {
+    pub fn start(
+        config: &NodeConfig,
+        identity: Identity,
+        net: PeerNet,
+        metadata: Metadata,
+        storage: Arc<Storage>,
+        env: Env,
+    ) -> Self {
         let node = identity.node;
         let view = metadata.view();
         let local: Arc<dyn StorageNode> = Arc::clone(&storage) as _;
@@ -56,6 +63,7 @@ impl Roles {
 
         let joining: Arc<dyn JoinNode> = Arc::new(Joining {
             cluster: identity.cluster,
+            admits_new_nodes: config.is_dev || config.secret.is_some(),
             metadata: Arc::new(leaders.clone()),
             view: view.clone(),
             env: env.clone(),

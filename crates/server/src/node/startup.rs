@@ -54,6 +54,8 @@ impl Startup<'_> {
         files.stores.follow_level(catalog.view(), &work);
         let catalog_store = self.node.catalog_store.insert(catalog.store()).clone();
         self.node.frontends.limit_connections(config, identity.node, catalog.view());
+        self.node.frontends.follow_level(catalog.view());
+        self.node.transport.follow_level(catalog.view());
 
         let net = self.connect_to_peers(listeners.peer, catalog.view(), &mut files);
         membership_watch::recall_removal(directory, &net);
@@ -72,11 +74,11 @@ impl Startup<'_> {
         let storage = self.start_storage(options, &files.stores, &metadata);
         clock.resume(&work);
         super::clock::report_delay(Arc::clone(&storage), is_expiry_delayed, &work);
-        let roles = Roles::start(identity, net, metadata, storage, work.clone());
+        let roles = Roles::start(config, identity, net, metadata, storage, work.clone());
         clock.keep(&roles.view, &work);
         membership_watch::watch(&roles, config, directory, &self.node.health, self.node.frontends.calls());
 
-        let upgrade = Upgrade::new(config, bound, wait, &roles)?;
+        let upgrade = Upgrade::new(config, bound, wait, &roles, self.node.frontends.implicit_operators())?;
         roles.announce(config, &upgrade).await?;
         let log = files.log.clone();
         roles.host(files).await?;

@@ -4,6 +4,7 @@
 //! cluster's level, until the wait ends or an operator finishes the upgrade. Each node announces only for itself.
 
 mod builds;
+mod obstacles;
 mod wait;
 
 use super::error::StartError;
@@ -24,6 +25,7 @@ use anabranch_runtime::Env;
 use anabranch_types::NodeId;
 use builds::Builds;
 use futures::future::{BoxFuture, join_all};
+pub(super) use obstacles::ImplicitOperators;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -39,6 +41,11 @@ pub(super) struct Upgrade {
     update: UpdateNode,
     wait: Wait,
     files: SettingFiles,
+    /// Whether this node will reject plaintext from its peers.
+    encrypts: bool,
+    implicit_operators: ImplicitOperators,
+    /// This node's own.
+    obstacles: Mutex<Vec<String>>,
     view: ViewWatch,
     metadata: MetadataRouter,
     links: PeerLinks,
@@ -49,16 +56,26 @@ pub(super) struct Upgrade {
 }
 
 impl Upgrade {
-    pub fn new(config: &NodeConfig, bound: Bound, wait: Wait, roles: &Roles) -> Result<Arc<Self>, StartError> {
+    pub fn new(
+        config: &NodeConfig,
+        bound: Bound,
+        wait: Wait,
+        roles: &Roles,
+        implicit_operators: ImplicitOperators,
+    ) -> Result<Arc<Self>, StartError> {
         let Roles { identity, view, metadata, net, env, .. } = roles;
         let Identity { node, incarnation, .. } = *identity;
         let addresses = join::addresses(config, bound)?;
-        let own = wait.report(config.feature_level);
-        let reports = view.load().map.nodes().map(|known| (known.id, (known.id == node).then_some(own))).collect();
+        let own = wait.report(config.feature_level, Vec::new());
+        let reports =
+            view.load().map.nodes().map(|known| (known.id, (known.id == node).then(|| own.clone()))).collect();
         Ok(Arc::new(Upgrade {
             update: UpdateNode { node, incarnation, addresses, feature_level: config.feature_level },
             wait,
             files: SettingFiles::of(config),
+            encrypts: config.secret.is_some() && config.encrypts_peers,
+            implicit_operators,
+            obstacles: Mutex::default(),
             view: view.clone(),
             metadata: metadata.clone(),
             links: net.links.clone(),
@@ -75,7 +92,8 @@ impl Upgrade {
     pub async fn announce(self: Arc<Self>, zone: Zone, served: Role<dyn UpgradeNode>) -> Result<(), NotAMember> {
         let build = self.update.feature_level;
         let mut update = self.update.clone();
-        if !self.wait.length.is_zero() {
+        // A peer that is still down could hide an obstacle, so such a finish waits until all nodes respond.
+        if !self.wait.length.is_zero() || !self.unchecked_peers().is_empty() || self.check_obstacles().await {
             update.feature_level = build.min(self.view.load().feature_level);
         }
         while let Err(rejection) = announce(&self.metadata, update.clone(), zone.clone(), &self.env).await {
@@ -101,13 +119,14 @@ impl Upgrade {
             older_nodes: builds.older(),
             down_nodes: builds.down(),
             warnings: self.warnings.lock().clone(),
+            obstacles: builds.obstacles(),
         })
     }
 
     /// The level of the build of `node`. The catalog has a lower one during the wait.
     pub fn build_level(&self, node: &Node) -> u16 {
-        let report = self.builds.lock().0.get(&node.id).copied().flatten().filter(|_| self.is_pending());
-        report.map_or(node.feature_level, |report| report.feature_level)
+        let reported = self.builds.lock().0.get(&node.id).and_then(|report| Some(report.as_ref()?.feature_level));
+        reported.filter(|_| self.is_pending()).unwrap_or(node.feature_level)
     }
 
     /// Lets every node announce its build, and returns the cluster's level. The level rises with the last
@@ -133,6 +152,10 @@ impl Upgrade {
                  `anabranch node ls` no longer lists it"
             )));
         }
+        if let obstacles @ [_, ..] = &builds.obstacles()[..] {
+            return Err(OperationError::Rejected(obstacles.join("; ")));
+        }
+
         let map = Arc::clone(&self.view.load().map);
         for node in lost.iter().filter_map(|id| map.node(*id)) {
             let Node { id: node, incarnation, addresses, .. } = node.clone();
@@ -179,7 +202,7 @@ impl Upgrade {
             }
             // A build without the call announces its own level at each start.
             let feature_level = node.feature_level.min(UPGRADE_WAIT_LEVEL - 1);
-            let older = UpgradeReport { feature_level, wait: Duration::ZERO, waited: Some(Duration::ZERO) };
+            let older = UpgradeReport { feature_level, waited: Some(Duration::ZERO), ..UpgradeReport::default() };
             Ok(self.links.metadata(node.id).upgrade(call).await?.unwrap_or(older))
         };
         let report = tokio::time::timeout(CALL_TIMEOUT, response).await.ok()?;
@@ -190,12 +213,12 @@ impl Upgrade {
 impl UpgradeNode for Upgrade {
     fn upgrade(&self, call: UpgradeCall) -> BoxFuture<'_, Result<UpgradeReport, NodeError>> {
         Box::pin(async move {
-            if call == UpgradeCall::Finish && self.is_pending() {
+            if call == UpgradeCall::Finish && self.is_pending() && !self.check_obstacles().await {
                 let outcome = propose(&self.metadata, &self.update).await?;
                 outcome.map_err(NodeError::unavailable)?;
                 self.metadata.version().await?;
             }
-            Ok(self.wait.report(self.update.feature_level))
+            Ok(self.wait.report(self.update.feature_level, self.obstacles.lock().clone()))
         })
     }
 }

@@ -2,7 +2,7 @@
 
 /// The highest feature level that this build supports. Level 1 is a single node. The constants below describe the
 /// others.
-pub const FEATURE_LEVEL: u16 = 29;
+pub const FEATURE_LEVEL: u16 = 30;
 
 /// The remedy in every error about a feature above the cluster's level.
 pub const UPGRADE_ADVICE: &str = "upgrade all nodes, then run `anabranch upgrade finish`";
@@ -155,3 +155,10 @@ pub const RUNNING_TIME_LEVEL: u16 = 28;
 pub(crate) const MEDIUM_STREAMS_LEVEL: u16 = 29;
 /// A record can be compressed before it is encrypted.
 pub const COMPRESSED_ENCRYPTION_LEVEL: u16 = 29;
+
+/// Nodes with a secret reject plaintext from each other.
+pub const PEER_ENCRYPTION_LEVEL: u16 = 30;
+/// A user without policies has no rights.
+pub const EXPLICIT_OPERATORS_LEVEL: u16 = 30;
+/// Two nodes keep two copies.
+pub const PAIRS_LEVEL: u16 = 30;

@@ -54,18 +54,20 @@ pub use commands::*;
 pub use erasure::{Erasure, PendingErasure};
 pub use feature_level::{
     BACKUP_LEVEL, BUNDLES_LEVEL, CATALOG_RECOVERY_LEVEL, CHANNELS_LEVEL, CHECKED_TIER_LEVEL,
-    COMPRESSED_ENCRYPTION_LEVEL, COMPRESSION_LEVEL, CONTINUATION_LEVEL, DISTRIBUTION_LEVEL, EXTENTS_LEVEL,
-    FEATURE_LEVEL, FORGET_SHARDS_LEVEL, FUTURE_RECORDS_LEVEL, GROUP_PER_NODE_LEVEL, IDEMPOTENCE_LEVEL,
-    POLICY_LANGUAGE_LEVEL, QUEUES_LEVEL, REPAIR_LEVEL, RUNNING_TIME_LEVEL, SCALE_IN_LEVEL, SPLITS_LEVEL,
-    STORAGE_LIMITS_LEVEL, STREAM_COPY_LEVEL, STREAM_RESTORE_LEVEL, TABLE_MEMORY_LEVEL, TABLE_WORK_LEVEL, TIERING_LEVEL,
-    UPGRADE_ADVICE, UPGRADE_WAIT_LEVEL, ZONE_READS_LEVEL, ZSTANDARD_BLOCKS_LEVEL,
+    COMPRESSED_ENCRYPTION_LEVEL, COMPRESSION_LEVEL, CONTINUATION_LEVEL, DISTRIBUTION_LEVEL, EXPLICIT_OPERATORS_LEVEL,
+    EXTENTS_LEVEL, FEATURE_LEVEL, FORGET_SHARDS_LEVEL, FUTURE_RECORDS_LEVEL, GROUP_PER_NODE_LEVEL, IDEMPOTENCE_LEVEL,
+    PAIRS_LEVEL, PEER_ENCRYPTION_LEVEL, POLICY_LANGUAGE_LEVEL, QUEUES_LEVEL, REPAIR_LEVEL, RUNNING_TIME_LEVEL,
+    SCALE_IN_LEVEL, SPLITS_LEVEL, STORAGE_LIMITS_LEVEL, STREAM_COPY_LEVEL, STREAM_RESTORE_LEVEL, TABLE_MEMORY_LEVEL,
+    TABLE_WORK_LEVEL, TIERING_LEVEL, UPGRADE_ADVICE, UPGRADE_WAIT_LEVEL, ZONE_READS_LEVEL, ZSTANDARD_BLOCKS_LEVEL,
 };
 pub use group_changes::{CancelledSplits, GroupSplit};
 pub use image::Image;
 pub use placement::{Balancer, Lasting, LeaderBalancer, REPLICAS_PER_NODE_MAX, ShardUsage, Thresholds};
 pub use placement::{Diagnosis, ReplicaCondition, avoidable_zone_majorities};
 pub use placement::{GroupUsage, Usage, busy_groups, pending_groups, plan_with, rebalance_moves};
-pub use placement::{LeaderMove, PlacementOptions, ReplicaFault, Step, members_needed, members_wanted, plan};
+pub use placement::{
+    LeaderMove, PlacementOptions, ReplicaFault, Step, has_pairs, members_needed, members_wanted, plan,
+};
 pub use placement::{PlanTime, coordination_step, remaining_moves, shards_to_split};
 pub use recorded::Recorded;
 pub use recovery::{CatalogRecovery, GroupRecovery, IssuedIds, LogEnd, RecoveryStage};

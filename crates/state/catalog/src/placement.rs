@@ -45,7 +45,7 @@ pub use zones::avoidable_zone_majorities;
 use crate::cluster::group::Group;
 use crate::cluster::node::NodeState;
 use crate::cluster::roles::NodeRole;
-use crate::feature_level::SPLITS_LEVEL;
+use crate::feature_level::{PAIRS_LEVEL, SPLITS_LEVEL};
 use crate::shard_map::ShardMap;
 use anabranch_types::{GroupId, Incarnation, NodeId, ReplicaId};
 use replicas::MemberCounts;
@@ -186,7 +186,7 @@ pub fn members_wanted(map: &ShardMap, options: &PlacementOptions, group: &Group)
     };
     let kept = group.members().filter(|member| keeps(map, role, member.node)).count();
     let free = map.active_nodes(role).filter(|node| group.members().all(|member| member.node != node.id)).count();
-    MemberCounts { most, kept, departing: group.members().count() - kept, free }.wanted()
+    MemberCounts { most, kept, departing: group.members().count() - kept, free, has_pairs: has_pairs(map) }.wanted()
 }
 
 /// Like [`members_wanted`], but a drain does not excuse a missing copy, unless the group is new and empty.
@@ -200,6 +200,11 @@ pub fn members_needed(map: &ShardMap, options: &PlacementOptions, group: &Group)
 /// Whether every node has announced the level of group splits, so that the cluster has it or is about to.
 fn has_splits(map: &ShardMap) -> bool {
     map.nodes().all(|node| node.feature_level >= SPLITS_LEVEL)
+}
+
+/// Whether two nodes keep two copies.
+pub fn has_pairs(map: &ShardMap) -> bool {
+    lowest_level(map) >= PAIRS_LEVEL
 }
 
 /// The feature level that every node has reported.

@@ -6,7 +6,7 @@ use crate::cluster::node::NodeState;
 use crate::cluster::roles::NodeRole;
 use crate::codec::{DecodeError, Field, Reader, RowValue, fields, variants};
 use crate::feature_level::CATALOG_RECOVERY_LEVEL;
-use crate::placement::{PlacementOptions, members_wanted};
+use crate::placement::{PlacementOptions, has_pairs, members_wanted};
 use crate::rows::{RowKey, encode_value};
 use crate::shard_map::ShardMap;
 use anabranch_types::{GroupId, NodeId, ReplicaId, StreamUid, Timestamp};
@@ -185,7 +185,8 @@ impl ShardMap {
     }
 
     /// The survivor with the second latest log, while the best one is the group's only member. It is retired, but its
-    /// node keeps its data, and another recovery can continue from it.
+    /// node keeps its data, and another recovery can continue from it. There is none if only that node could
+    /// receive the copy that the group needs.
     pub fn fallback(&self, group: GroupId) -> Option<&Replica> {
         let recovery = self.recovery(group)?;
         let row = self.group(group)?;
@@ -196,10 +197,11 @@ impl ShardMap {
 
         // An older build would neither place the copy nor accept the second recovery.
         let is_supported = self.nodes().all(|node| node.feature_level >= CATALOG_RECOVERY_LEVEL);
-        let blocks_move =
-            matches!(self.node(best.node)?.state, NodeState::Decommissioning | NodeState::ScalingIn { .. })
-                && self.active_nodes(NodeRole::Storage).all(|node| node.id == fallback.node);
-        (is_supported && !blocks_move && self.node(fallback.node)?.state.keeps_replicas()).then_some(fallback)
+        let is_leaving =
+            matches!(self.node(best.node)?.state, NodeState::Decommissioning | NodeState::ScalingIn { .. });
+        let blocks_copy = (is_leaving || has_pairs(self))
+            && self.active_nodes(NodeRole::Storage).all(|node| [best.node, fallback.node].contains(&node.id));
+        (is_supported && !blocks_copy && self.node(fallback.node)?.state.keeps_replicas()).then_some(fallback)
     }
 
     /// The latest one.

@@ -48,7 +48,7 @@ const HINTS: &[(&[ErrorKind], Sign, &str)] = &[
     (
         &[Denied],
         Sign::Contains(&["credentials of an operator"]),
-        "no policy can allow this. Use a key with full access, or a role with operator = true and no session policy",
+        "no policy can allow this. Use a key with full access, or a user or role with operator = true and no session policy",
     ),
     (&[Denied], Sign::Contains(&["require_tls"]), "use an https:// endpoint with the TLS port, which is usually 4568"),
     (&[Denied], Sign::Code(Some("AccessDeniedException")), "use an access key whose policies allow this action"),

@@ -5,7 +5,7 @@ use futures::future::BoxFuture;
 use std::time::Duration;
 
 /// One node's part in an upgrade.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct UpgradeReport {
     /// The highest feature level of its build.
     pub feature_level: u16,
@@ -13,6 +13,8 @@ pub struct UpgradeReport {
     pub wait: Duration,
     /// How long it has seen all nodes run that level. `None` if it has just joined.
     pub waited: Option<Duration>,
+    /// Why it does not announce that level yet, in one sentence each.
+    pub obstacles: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

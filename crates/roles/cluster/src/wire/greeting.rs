@@ -5,9 +5,13 @@
 //!
 //! Each side generates a nonce. The listener's tag covers both, and the tag of every call covers the listener's. A
 //! captured tag is therefore useless on another connection.
+//!
+//! If TLS has verified no certificate, both tags also cover its channel binding. A relay that ends TLS has another one on
+//! each side, so it can pass on neither tag.
 
 use crate::wire::codec::uint128;
 use crate::wire::identity::{Identification, binary, check_responder_node, header, number};
+use crate::wire::network::ChannelBinding;
 use crate::wire::rejection::Rejection;
 use crate::wire::secret::{Claim, Nonce};
 use anabranch_proto::peer::v1 as proto;
@@ -22,8 +26,8 @@ const HEADER: &str = "anabranch-greeting-bin";
 
 impl Identification {
     /// Builds this node's greeting for a connection to `origin`.
-    pub(super) fn greet(&self, origin: &Uri, client_nonce: Nonce) -> Request<Body> {
-        let proof = self.tag(&Claim::Hello { client_nonce });
+    pub(super) fn greet(&self, origin: &Uri, client_nonce: Nonce, binding: Option<ChannelBinding>) -> Request<Body> {
+        let proof = self.tag(&Claim::Hello { client_nonce, binding });
         let greeting = proto::Greeting { node: 0, nonce: Some(uint128(client_nonce.0)), proof: proof.into() };
         let request = Request::post(format!("{origin}{SERVICE}/Greet")).header(HEADER, binary(&greeting));
         request.body(Body::default()).expect("an origin with a path is a URI")
@@ -33,14 +37,20 @@ impl Identification {
     ///
     /// # Errors
     /// The first check that fails.
-    pub(super) fn respond_to_greeting(&self, headers: &HeaderMap, nonce: Nonce) -> Result<Response<Body>, Rejection> {
+    pub(super) fn respond_to_greeting(
+        &self,
+        headers: &HeaderMap,
+        nonce: Nonce,
+        binding: Option<ChannelBinding>,
+    ) -> Result<Response<Body>, Rejection> {
         let greeted: proto::Greeting = header(headers, HEADER)?;
         let client_nonce = Nonce(number(greeted.nonce, "nonce")?);
-        let secret = self.verify_tag(&Claim::Hello { client_nonce }, &greeted.proof)?;
+        let secret = self.verify_tag(&Claim::Hello { client_nonce, binding }, &greeted.proof)?;
         let node = self.this.node;
         // Sign with the caller's secret: during a rotation it may not know this node's primary one.
-        let proof =
-            secret.map(|secret| secret.sign(&Claim::Greeting { node, client_nonce, nonce })).unwrap_or_default();
+        let proof = secret
+            .map(|secret| secret.sign(&Claim::Greeting { node, client_nonce, nonce, binding }))
+            .unwrap_or_default();
         let greeting = proto::Greeting { node: node.0, nonce: Some(uint128(nonce.0)), proof: proof.into() };
         let mut response = Status::ok("").into_http::<Body>();
         response.headers_mut().insert(HEADER, binary(&greeting));
@@ -56,11 +66,12 @@ impl Identification {
         response: &HeaderMap,
         to: NodeId,
         client_nonce: Nonce,
+        binding: Option<ChannelBinding>,
     ) -> Result<Nonce, Rejection> {
         let greeting: proto::Greeting = header(response, HEADER)?;
         let node = NodeId(greeting.node);
         let nonce = Nonce(number(greeting.nonce, "nonce")?);
-        self.verify_tag(&Claim::Greeting { node, client_nonce, nonce }, &greeting.proof)?;
+        self.verify_tag(&Claim::Greeting { node, client_nonce, nonce, binding }, &greeting.proof)?;
         check_responder_node(node, to)?;
         Ok(nonce)
     }

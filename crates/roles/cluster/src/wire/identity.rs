@@ -212,7 +212,13 @@ impl Identification {
             None => Err(rejection("one side has a shared secret, the other has none")),
             Some(secret) => {
                 let known = secret.signer_of(claim, proof);
-                known.map(Some).ok_or_else(|| rejection("the shared secrets do not match"))
+                let mismatch = match claim {
+                    Claim::Hello { binding: Some(_), .. } | Claim::Greeting { binding: Some(_), .. } => {
+                        "the shared secrets do not match, or a proxy between the nodes ends TLS"
+                    }
+                    _ => "the shared secrets do not match",
+                };
+                known.map(Some).ok_or_else(|| rejection(mismatch))
             }
         }
     }

@@ -18,6 +18,30 @@ pub trait PeerStream: AsyncRead + AsyncWrite + Unpin + Send + 'static {}
 
 impl<T: AsyncRead + AsyncWrite + Unpin + Send + 'static> PeerStream for T {}
 
+/// What protects the bytes of a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Protection {
+    Tls,
+    Checksums,
+    None,
+}
+
+/// A value that only the two ends of one TLS connection know. Source: RFC 9266.
+pub type ChannelBinding = [u8; 32];
+
+/// A connection after its TLS handshake, if any.
+pub struct Secured {
+    pub stream: Box<dyn PeerStream>,
+    /// Set if no certificate was verified. The greeting must then prove that no relay ends TLS.
+    pub binding: Option<ChannelBinding>,
+}
+
+impl From<Box<dyn PeerStream>> for Secured {
+    fn from(stream: Box<dyn PeerStream>) -> Self {
+        Secured { stream, binding: None }
+    }
+}
+
 /// Reaches other nodes.
 pub trait PeerNetwork: fmt::Debug + Send + Sync + 'static {
     /// The addresses of `host:port`, best first. Cancel-safe.
@@ -26,20 +50,21 @@ pub trait PeerNetwork: fmt::Debug + Send + Sync + 'static {
     /// Connects to `to`, with Nagle's algorithm disabled. Cancel-safe.
     fn connect(&self, to: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn PeerStream>>>;
 
-    /// Runs the TLS handshake, if any, on a `stream` to `to`, for the node that advertises `address`. The caller limits
-    /// its time. Cancel-safe.
+    /// What a caller tries in turn, each on a new connection, until the listener accepts one. Never empty.
+    fn protections(&self) -> &'static [Protection] {
+        &[Protection::None]
+    }
+
+    /// Prepares a `stream` to `to`, for the node that advertises `address`. It runs the handshake of TLS, and the caller
+    /// adds checksums. The caller limits its time. Cancel-safe.
     fn secure(
         &self,
         stream: Box<dyn PeerStream>,
+        _protection: Protection,
         _address: &str,
         _to: SocketAddr,
-    ) -> BoxFuture<'static, io::Result<Box<dyn PeerStream>>> {
-        ready(Ok(stream)).boxed()
-    }
-
-    /// Whether a secured stream may still deliver corrupt bytes.
-    fn needs_checksums(&self) -> bool {
-        false
+    ) -> BoxFuture<'static, io::Result<Secured>> {
+        ready(Ok(stream.into())).boxed()
     }
 }
 
@@ -56,8 +81,8 @@ pub trait PeerListener: Send + 'static {
 
     /// Runs the TLS handshake, if any, on an accepted `stream`. The server polls it in the connection's own task, under
     /// the limits of an unauthenticated connection. Cancel-safe.
-    fn secure(&self, stream: Self::Stream, _origin: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn PeerStream>>> {
-        ready(Ok(Box::new(stream) as Box<dyn PeerStream>)).boxed()
+    fn secure(&self, stream: Self::Stream, _origin: SocketAddr) -> BoxFuture<'static, io::Result<Secured>> {
+        ready(Ok(Secured { stream: Box::new(stream), binding: None })).boxed()
     }
 }
 
@@ -79,8 +104,9 @@ impl PeerNetwork for TcpNetwork {
         .boxed()
     }
 
-    fn needs_checksums(&self) -> bool {
-        true
+    /// A proxy that ends HTTP/2 rejects checksums.
+    fn protections(&self) -> &'static [Protection] {
+        &[Protection::Checksums, Protection::None]
     }
 }
 

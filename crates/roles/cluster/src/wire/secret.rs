@@ -1,10 +1,11 @@
 //! The shared cluster secret and the authentication tags made with it.
 //!
 //! A tag is an HMAC-SHA256 over a [`Claim`]. It shows that its sender knows the secret. Except for `Hello`, a tag is
-//! valid on one connection only. Tags do not encrypt anything, so untrusted networks need TLS
-//! (docs/internals/adr/0004-peer-transport.md).
+//! valid on one connection only. TLS encrypts that connection
+//! (docs/internals/adr/0035-peer-encryption.md).
 
 use crate::node_identity::NodeIdentity;
+use crate::wire::network::ChannelBinding;
 use anabranch_types::NodeId;
 use aws_lc_rs::hmac::{Context, HMAC_SHA256, Key, verify};
 use std::fmt;
@@ -79,16 +80,16 @@ pub(super) enum Claim<'a> {
     /// `caller`, listening at `address`, calls `to` on the connection for which `to` generated `nonce`.
     Call { caller: NodeIdentity, to: NodeId, nonce: Nonce, address: &'a str },
     /// `node` is the listener of the connection with these two nonces.
-    Greeting { node: NodeId, client_nonce: Nonce, nonce: Nonce },
+    Greeting { node: NodeId, client_nonce: Nonce, nonce: Nonce, binding: Option<ChannelBinding> },
     /// A caller opens a connection with this nonce.
-    Hello { client_nonce: Nonce },
+    Hello { client_nonce: Nonce, binding: Option<ChannelBinding> },
 }
 
 impl Claim<'_> {
     /// ```text
     /// call      "anabranch peer call 3"     | caller | to node u64 | nonce u128 | address
-    /// greeting  "anabranch peer greeting 1" | node u64 | client nonce u128 | nonce u128
-    /// question  "anabranch peer question 1" | client nonce u128
+    /// greeting  "anabranch peer greeting 1" | node u64 | client nonce u128 | nonce u128 | binding, if any
+    /// question  "anabranch peer question 1" | client nonce u128 | binding, if any
     /// caller: cluster u128 | node u64 | incarnation u128; numbers are big-endian
     /// ```
     fn bytes(&self) -> Vec<u8> {
@@ -103,15 +104,17 @@ impl Claim<'_> {
                 out.extend_from_slice(&nonce.0.to_be_bytes());
                 out.extend_from_slice(address.as_bytes());
             }
-            Claim::Greeting { node, client_nonce, nonce } => {
+            Claim::Greeting { node, client_nonce, nonce, binding } => {
                 out.extend_from_slice(b"anabranch peer greeting 1");
                 out.extend_from_slice(&node.0.to_be_bytes());
                 out.extend_from_slice(&client_nonce.0.to_be_bytes());
                 out.extend_from_slice(&nonce.0.to_be_bytes());
+                out.extend(binding.iter().flatten());
             }
-            Claim::Hello { client_nonce } => {
+            Claim::Hello { client_nonce, binding } => {
                 out.extend_from_slice(b"anabranch peer question 1");
                 out.extend_from_slice(&client_nonce.0.to_be_bytes());
+                out.extend(binding.iter().flatten());
             }
         }
         out
@@ -148,10 +151,22 @@ mod tests {
     }
 
     #[test]
+    fn both_halves_of_a_greeting_are_valid_only_on_their_tls_connection() {
+        let secret = SharedSecret::new(b"sixteen bytes or more").unwrap();
+        let hello = |binding| Claim::Hello { client_nonce: Nonce(1), binding };
+        let greeting = |binding| Claim::Greeting { node: NodeId(1), client_nonce: Nonce(1), nonce: Nonce(2), binding };
+        let bindings = [None, Some([0; 32]), Some([1; 32])];
+        for (signed, seen) in bindings.into_iter().flat_map(|signed| bindings.map(|seen| (signed, seen))) {
+            assert_eq!(secret.verifies(&hello(seen), &secret.sign(&hello(signed))), signed == seen);
+            assert_eq!(secret.verifies(&greeting(seen), &secret.sign(&greeting(signed))), signed == seen);
+        }
+    }
+
+    #[test]
     fn the_first_secret_signs_and_all_secrets_are_accepted() {
         let secrets = [b"the secret so far", b"the one after it.", b"the one after it!"];
         let [old, new, newer] = secrets.map(|secret| SharedSecret::new(secret).unwrap());
-        let (claim, both) = (Claim::Hello { client_nonce: Nonce(3) }, new.clone().or(old.clone()));
+        let (claim, both) = (Claim::Hello { client_nonce: Nonce(3), binding: None }, new.clone().or(old.clone()));
         assert_eq!(both.sign(&claim), new.sign(&claim));
         for known in [&old, &new] {
             let signer_of = both.signer_of(&claim, &known.sign(&claim)).unwrap();

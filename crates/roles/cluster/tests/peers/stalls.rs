@@ -183,7 +183,7 @@ impl PeerListener for EndlessHandshakes {
         self.0.accept().await
     }
 
-    fn secure(&self, stream: TcpStream, _: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn PeerStream>>> {
+    fn secure(&self, stream: TcpStream, _: SocketAddr) -> BoxFuture<'static, io::Result<anabranch_cluster::Secured>> {
         Box::pin(async move {
             let _open = stream;
             std::future::pending().await

@@ -1,6 +1,6 @@
 //! The roles, issuers and session keys of the users file.
 
-use super::RawUsersFile;
+use super::{OPERATOR_RULE, RawUsersFile};
 use crate::config::{Credential, Violation, expand_home};
 use anabranch_policy::{Policy, is_role_name, trust_warnings};
 use anabranch_sessions::{Directory, Issuer, Role, SESSION_SECONDS_DEFAULT, SESSION_SECONDS_MAX, SessionKey};
@@ -66,11 +66,7 @@ impl RawRole {
         providers: &[&str],
     ) -> Result<Role, Violation> {
         if self.operator && !self.policies.is_empty() {
-            return Err(violation(
-                "roles.operator",
-                element,
-                "an operator has full access, so it cannot have policies",
-            ));
+            return Err(violation("roles.operator", element, OPERATOR_RULE));
         }
         let session_seconds_max = self.max_session_seconds.unwrap_or(SESSION_SECONDS_DEFAULT);
         if !(2..=SESSION_SECONDS_MAX).contains(&session_seconds_max) {

@@ -46,10 +46,19 @@ fn example_secrets_and_a_misspelled_action_are_warnings() {
 }
 
 #[test]
-fn omitted_policies_differ_from_an_empty_list() {
-    let users = parse("users = [{ name = \"a\" }, { name = \"b\", policies = [] }]").expect("two users");
-    assert!(users[0].policies.is_none());
-    assert_eq!(users[1].policies.as_deref().map(<[Policy]>::len), Some(0));
+fn only_an_operator_is_unrestricted() {
+    for (setting, policies, is_implicit_operator) in [
+        ("", Some(0), true),
+        ("policies = []", Some(0), false),
+        ("operator = false", Some(0), false),
+        ("operator = true", None, false),
+    ] {
+        let user = parse(&format!("[[users]]\nname = 'a'\n{setting}")).expect("a user").remove(0);
+        assert_eq!((user.policies.map(|own| own.len()), user.is_implicit_operator), (policies, is_implicit_operator));
+    }
+    let policy = r#"policies.p = '{"Statement": {"Effect": "Deny", "Action": "*", "Resource": "*"}}'"#;
+    let both = format!("{policy}\n[[users]]\nname = 'a'\npolicies = ['p']\noperator = true");
+    assert!(rejection(&both).starts_with("users.toml:5: users.operator: an operator has full access"));
 }
 
 #[test]

@@ -5,16 +5,17 @@ use crate::config::{Access, ConfigError, Credential, NodeConfig, User, UsersAndR
 use crate::file_watch;
 use crate::metrics;
 use anabranch_api::{AssumeError, AssumeRole, AuthMethod, Grant, Principal, RequestContext, RoleService, Session};
-use anabranch_cluster::UsersFileState;
+use anabranch_catalog::EXPLICIT_OPERATORS_LEVEL;
+use anabranch_cluster::{UsersFileState, ViewWatch};
 use anabranch_gateway::{AllowAll, Identities, Identity};
 use anabranch_http::{Credentials, SecretKey, Verification};
 use anabranch_runtime::Env;
 use anabranch_sessions::{AnyRole, Directory};
 use anabranch_types::{AccountId, Monotonic};
 use arc_swap::ArcSwap;
-use std::collections::HashMap;
-use std::sync::Arc;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// How often the node looks for issuers whose keys are due.
@@ -30,6 +31,8 @@ pub(super) struct Callers {
     account: AccountId,
     /// Whether clients can authenticate with a certificate.
     accepts_certificates: bool,
+    /// Set once the catalog is open.
+    pub view: OnceLock<ViewWatch>,
 }
 
 /// The users file, indexed for lookup.
@@ -39,6 +42,7 @@ struct Users {
     has_file: bool,
     by_name: HashMap<Arc<str>, Identity>,
     keys: HashMap<String, (SecretKey, Identity)>,
+    implicit_operators: BTreeSet<Arc<str>>,
     directory: Directory,
     digest: u64,
     /// When this version took effect.
@@ -52,12 +56,13 @@ impl Users {
         now: Monotonic,
     ) -> Self {
         let mut known = Users { has_file: true, directory, digest, applied: now, ..Users::default() };
-        for User { name, policies, keys } in users {
+        for User { name, policies, is_implicit_operator, keys } in users {
+            known.implicit_operators.extend(is_implicit_operator.then(|| Arc::clone(&name)));
             let identity = Identity { user: Arc::clone(&name), policies };
             let key = |key: Credential| {
                 (key.access_key, (SecretKey::of_user(key.secret_key.expose(), Arc::clone(&name)), identity.clone()))
             };
-            known.keys.extend(keys.into_iter().map(key));
+            known.keys.extend(keys.into_iter().filter(|key| !key.is_published()).map(key));
             known.by_name.insert(name, identity);
         }
         for (access_key, secret) in known.keys.iter().map(|(access_key, (secret, _))| (access_key, secret)).chain(own) {
@@ -92,12 +97,19 @@ impl AuthConfig {
         let mut file = config.users_file.as_deref().map(|path| UsersFile::new(path, own));
         let account = config.account;
         let users = file.as_mut().and_then(|file| poll_and_warn(file, account)).transpose()?;
-        let own = own.iter().map(|one| (one.access_key.clone(), SecretKey::new(one.secret_key.expose()))).collect();
+        let own = own.iter().filter(|one| !one.is_published());
+        let own = own.map(|one| (one.access_key.clone(), SecretKey::new(one.secret_key.expose()))).collect();
         let users =
             ArcSwap::from_pointee(users.map(|file| Users::new(file, &own, Monotonic::ZERO)).unwrap_or_default());
         let accepts_certificates = config.tls.as_ref().is_some_and(|tls| tls.client_authority.is_some());
-        let callers =
-            Arc::new(Callers { own, users, is_file_rejected: AtomicBool::new(false), account, accepts_certificates });
+        let callers = Arc::new(Callers {
+            own,
+            users,
+            is_file_rejected: AtomicBool::new(false),
+            account,
+            accepts_certificates,
+            view: OnceLock::new(),
+        });
         Ok(AuthConfig {
             verification: Verification::Full(Arc::clone(&callers) as _),
             identities: Arc::clone(&callers) as _,
@@ -140,6 +152,19 @@ impl Callers {
         let users = self.users.load();
         let is_rejected = self.is_file_rejected.load(Ordering::Relaxed);
         UsersFileState { digest: users.digest, age: now.saturating_sub(users.applied), is_rejected }
+    }
+
+    pub fn implicit_operators(&self) -> Vec<Arc<str>> {
+        self.users.load().implicit_operators.iter().cloned().collect()
+    }
+
+    /// While a rollback is possible, a user without policies is an operator, because 0.7.0 rejects the key that says so.
+    fn at_cluster_level(&self, identity: &Identity, users: &Users) -> Identity {
+        let is_older = || self.view.get().is_some_and(|view| view.load().feature_level < EXPLICIT_OPERATORS_LEVEL);
+        if users.implicit_operators.contains(&identity.user) && is_older() {
+            return Identity { user: Arc::clone(&identity.user), policies: None };
+        }
+        identity.clone()
     }
 
     fn apply(&self, users: Result<UsersAndRoles, ConfigError>, now: Monotonic) {
@@ -193,9 +218,13 @@ impl Identities for Callers {
             AuthMethod::Signature if self.own.contains_key(&**name) => Some(unrestricted()),
             AuthMethod::Signature => {
                 let (secret, identity) = users.keys.get(&**name)?;
-                principal.key.as_ref().is_none_or(|proven| proven == secret).then(|| identity.clone())
+                principal
+                    .key
+                    .as_ref()
+                    .is_none_or(|proven| proven == secret)
+                    .then(|| self.at_cluster_level(identity, &users))
             }
-            AuthMethod::Certificate if users.has_file => users.by_name.get(name).cloned(),
+            AuthMethod::Certificate if users.has_file => Some(self.at_cluster_level(users.by_name.get(name)?, &users)),
             AuthMethod::Certificate => Some(unrestricted()),
             AuthMethod::Anonymous => None,
         }
@@ -223,10 +252,11 @@ mod tests {
     const USERS: &str =
         "policies = { none = '{\"Statement\": {\"Effect\": \"Deny\", \"Action\": \"*\", \"Resource\": \"*\"}}' }
         [[users]]\nname = \"alice\"\npolicies = [\"none\"]\nkeys = [{ access_key = \"A1\", secret_key = \"x\" }]
-        [[users]]\nname = \"root\"\nkeys = [{ access_key = \"R1\", secret_key = \"y\" }]";
+        [[users]]\nname = \"root\"\noperator = true\nkeys = [{ access_key = \"R1\", secret_key = \"y\" }]";
 
     fn auth_config(users_file: Option<&Path>) -> AuthConfig {
-        let example = NodeConfig::from_toml(Path::new("node.toml"), EXAMPLE).expect("the example");
+        let example = NodeConfig::from_toml(Path::new("node.toml"), &EXAMPLE.replace("replace-this", "9f2c"))
+            .expect("the example");
         AuthConfig::of(&NodeConfig { users_file: users_file.map(Path::to_owned), ..example }).expect("users")
     }
 

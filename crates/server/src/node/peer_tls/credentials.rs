@@ -5,12 +5,15 @@ use anabranch_http::{TlsError, read_authorities, read_certificates, read_key, re
 use anabranch_types::Timestamp;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, WebPkiServerVerifier};
+use rustls::crypto::CryptoProvider;
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::version::TLS13;
-use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, ServerConfig, SignatureScheme};
+use rustls::{
+    CertificateError, CipherSuite, ClientConfig, DigitallySignedStruct, Error, ServerConfig, SignatureScheme,
+};
 use std::sync::Arc;
 
 /// A certificate with this name is valid for every node, also for one that advertises an IP address.
@@ -34,7 +37,7 @@ impl Credentials {
         let chain = read_certificates(&config.certificate)?;
         let key = read_key(&config.key)?;
         let roots = Arc::new(read_authorities(&config.authority)?);
-        let provider = Arc::new(default_provider());
+        let provider = provider();
         let clients = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider)).build()?;
         let servers = PeerVerifier(WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&provider)).build()?);
         let rejection = check_own(&chain, advertised, &servers, &*clients).err();
@@ -56,6 +59,13 @@ impl Credentials {
         client.resumption = Resumption::disabled();
         Ok(Credentials { client: Arc::new(client), server: Arc::new(server), expiry, rejection })
     }
+}
+
+/// Prefers the cipher that costs the least CPU time.
+pub(super) fn provider() -> Arc<CryptoProvider> {
+    let mut provider = default_provider();
+    provider.cipher_suites.sort_by_key(|suite| suite.suite() != CipherSuite::TLS13_AES_128_GCM_SHA256);
+    Arc::new(provider)
 }
 
 /// Verifies this node's own `chain` as a server's and as a client's.

@@ -15,6 +15,14 @@ const REMEMBERED_MAX: usize = 256;
 /// A failure is remembered at least this long, which limits the log rate when many addresses fail.
 const REMEMBERED_FOR_MIN: Duration = Duration::from_secs(600);
 
+const NO_TLS: &str = "upgrade both nodes, and let any proxy between them forward TCP. Behind a service mesh, set \
+                      cluster.encrypt = false on every node";
+const FALLBACK: &str = "the cluster accepts plaintext only during an upgrade, or with cluster.encrypt = false";
+const SKIPPED_ROUND: &str =
+    "configure cluster.tls with mode prefer or require on that node, or use mode prefer on this one";
+const NO_CERTIFICATES: &str = "only one of the nodes connects with cluster.tls: use mode accept until every node has it, \
+                               and then prefer until every node connects with it";
+
 /// Which side opened the connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Direction {
@@ -60,9 +68,14 @@ impl FailureLog {
     }
 
     /// Records a plaintext connection to a node that requires TLS.
-    pub fn plaintext(&self, origin: SocketAddr) {
-        let remedy = "configure cluster.tls with mode prefer or require on that node, or use mode prefer on this one";
+    pub fn plaintext(&self, origin: SocketAddr, requires_certificate: bool) {
+        let remedy = if requires_certificate { SKIPPED_ROUND } else { NO_TLS };
         self.log(Direction::Incoming, origin, &"the peer connected without TLS", remedy);
+    }
+
+    /// Records that a node without a catalog tries plaintext.
+    pub fn fallback(&self, to: SocketAddr) {
+        self.log(Direction::Outgoing, to, &"the peer has rejected TLS, so this node tries plaintext", FALLBACK);
     }
 
     fn log(&self, direction: Direction, peer: SocketAddr, cause: &dyn fmt::Display, remedy: &'static str) {
@@ -92,13 +105,14 @@ fn remedy(error: &Error, direction: Direction) -> &'static str {
     match (error, direction) {
         (Error::InvalidCertificate(_), _) => certificate_remedy(error),
         (Error::NoCertificatesPresented, _) => "give the peer a certificate; only nodes may connect to this port",
+        (Error::NoApplicationProtocol | Error::AlertReceived(AlertDescription::NoApplicationProtocol), _) => {
+            NO_CERTIFICATES
+        }
         (Error::AlertReceived(AlertDescription::UnknownCA), _) => {
             "add the CA of this node's certificate to cluster.tls.authority on the peer"
         }
         (Error::AlertReceived(_), _) => "the peer rejected this node's certificate or offer; its log has the remedy",
-        (Error::InvalidMessage(_), Direction::Outgoing) => {
-            "the peer does not serve TLS; use mode accept on this node until every node has cluster.tls"
-        }
+        (Error::InvalidMessage(_), Direction::Outgoing) => NO_TLS,
         _ => "check that the peer is an Anabranch node and that no proxy terminates TLS",
     }
 }

@@ -2,7 +2,7 @@
 
 use anabranch_cluster::UpgradeReport;
 use anabranch_types::NodeId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The report of every node in the catalog. `None` if it did not respond.
@@ -20,12 +20,18 @@ impl Builds {
 
     pub fn older(&self) -> Vec<u64> {
         let target = self.target();
-        let older = self.0.iter().filter(|(_, report)| report.is_some_and(|report| report.feature_level < target));
+        let older = self.0.iter().filter(|(_, report)| report.as_ref().is_some_and(|own| own.feature_level < target));
         older.map(|(node, _)| node.0).collect()
     }
 
     pub fn down(&self) -> Vec<u64> {
         self.0.iter().filter(|(_, report)| report.is_none()).map(|(node, _)| node.0).collect()
+    }
+
+    /// Each sentence once. None while a node is older: it has no TLS, and rejects the keys that the remedies add.
+    pub fn obstacles(&self) -> Vec<String> {
+        let all: BTreeSet<_> = self.reports().flat_map(|report| &report.obstacles).collect();
+        if self.older().is_empty() { all.into_iter().cloned().collect() } else { Vec::new() }
     }
 
     /// The lowest count decides, because only the node itself may know that it was rolled back.
@@ -39,7 +45,7 @@ impl Builds {
     }
 
     pub fn is_due(&self) -> bool {
-        self.older().is_empty() && self.down().is_empty() && self.remaining().is_zero()
+        self.older().is_empty() && self.down().is_empty() && self.obstacles().is_empty() && self.remaining().is_zero()
     }
 
     /// Advances a node's `own` count. A node that is down pauses it, because the new build may be the cause. A new node
@@ -62,8 +68,12 @@ mod tests {
     use anabranch_types::Timestamp;
 
     const TICK: Duration = Duration::from_secs(1);
-    const UPGRADED: UpgradeReport =
-        UpgradeReport { feature_level: 17, wait: Duration::from_secs(10), waited: Some(Duration::ZERO) };
+    const UPGRADED: UpgradeReport = UpgradeReport {
+        feature_level: 17,
+        wait: Duration::from_secs(10),
+        waited: Some(Duration::ZERO),
+        obstacles: Vec::new(),
+    };
 
     fn builds(reports: [Option<UpgradeReport>; 3]) -> Builds {
         Builds((1..).map(NodeId).zip(reports).collect())
@@ -72,8 +82,17 @@ mod tests {
     #[test]
     fn the_longest_configured_wait_applies() {
         let eager = Some(UpgradeReport { wait: Duration::ZERO, ..UPGRADED });
-        assert_eq!(builds([eager, eager, Some(UPGRADED)]).remaining(), UPGRADED.wait);
-        assert!(builds([eager; 3]).is_due());
+        assert_eq!(builds([eager.clone(), eager.clone(), Some(UPGRADED)]).remaining(), UPGRADED.wait);
+        assert!(builds([eager.clone(), eager.clone(), eager]).is_due());
+    }
+
+    #[test]
+    fn an_obstacle_holds_the_upgrade_and_is_shown_once_no_node_is_older() {
+        let free = Some(UpgradeReport { wait: Duration::ZERO, ..UPGRADED });
+        let held = Some(UpgradeReport { wait: Duration::ZERO, obstacles: vec!["a user".to_owned()], ..UPGRADED });
+        let upgraded = builds([held.clone(), held.clone(), free.clone()]);
+        assert_eq!((upgraded.is_due(), upgraded.obstacles()), (false, vec!["a user".to_owned()]));
+        assert!(builds([held, free, Some(UpgradeReport { feature_level: 16, ..UPGRADED })]).obstacles().is_empty());
     }
 
     #[test]
@@ -94,9 +113,9 @@ mod tests {
             } else if is_replaced {
                 nodes[chosen].waited = None;
             }
-            let mut reports = nodes.map(Some);
+            let mut reports = nodes.clone().map(Some);
             let feature_level = if is_old { 16 } else { 17 };
-            reports[chosen] = (!is_down).then_some(UpgradeReport { feature_level, ..nodes[chosen] });
+            reports[chosen] = (!is_down).then_some(UpgradeReport { feature_level, ..nodes[chosen].clone() });
             let seen = builds(reports);
             let all_up = !is_old && !is_down;
             assert_eq!(seen.is_due(), all_up && uptime >= UPGRADED.wait, "step {step}");

@@ -37,8 +37,8 @@ impl Wait {
         wait
     }
 
-    pub(super) fn report(&self, feature_level: u16) -> UpgradeReport {
-        UpgradeReport { feature_level, wait: self.length, waited: self.waited() }
+    pub(super) fn report(&self, feature_level: u16, obstacles: Vec<String>) -> UpgradeReport {
+        UpgradeReport { feature_level, wait: self.length, waited: self.waited(), obstacles }
     }
 
     fn waited(&self) -> Option<Duration> {
@@ -77,6 +77,7 @@ impl Upgrade {
         let mut announced_at = None;
         while self.is_pending() {
             self.check_settings().await;
+            let is_held = self.check_obstacles().await;
             let builds = self.call_all(UpgradeCall::Report).await;
             let now = self.env.clock.monotonic();
             let waited = builds.count(self.wait.waited(), now.saturating_sub(counted_at).min(ROUND_MAX));
@@ -91,7 +92,7 @@ impl Upgrade {
             if is_due && let Err(error) = self.upgrade(UpgradeCall::Finish).await {
                 tracing::info!(%error, "cannot finish the upgrade yet; will retry");
             }
-            let is_early = !is_due && !self.wait.length.is_zero() && self.has_announced_build();
+            let is_early = !is_due && (is_held || !self.wait.length.is_zero()) && self.has_announced_build();
             announced_at = is_early.then(|| announced_at.unwrap_or(now));
             if announced_at.is_some_and(|since| now >= since + CALL_TIMEOUT) {
                 self.withdraw().await;

@@ -9,7 +9,7 @@
 
 use super::replicas::MemberCounts;
 use super::survey::Survey;
-use super::{GATEWAY_DOWN_MAX, Step};
+use super::{GATEWAY_DOWN_MAX, Step, has_pairs};
 use crate::cluster::group::{Group, Replica, ReplicaState};
 use crate::cluster::node::NodeState;
 use crate::cluster::roles::NodeRole;
@@ -56,8 +56,13 @@ impl<'a> Survey<'a> {
         let kept = self.kept(group);
         let departing = self.departing(group);
         let free = self.promotable(group);
-        let count =
-            MemberCounts { most: self.voters_wanted, kept: kept.len(), departing: departing.len(), free: free.len() };
+        let count = MemberCounts {
+            most: self.voters_wanted,
+            kept: kept.len(),
+            departing: departing.len(),
+            free: free.len(),
+            has_pairs: has_pairs(self.map),
+        };
 
         let working = self.working(&kept);
         let has_replacement = kept.len() == self.voters_wanted && working.len() < kept.len() && !free.is_empty();

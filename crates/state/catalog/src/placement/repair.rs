@@ -3,15 +3,13 @@
 //! A corrupt replica may hold the only intact copy of some records, because the other replicas can have corruption
 //! that no read has found yet. A group with a corrupt member therefore loses a copy only while another is verified.
 
-use super::Step;
 use super::survey::Survey;
+use super::{Step, has_pairs};
 use crate::cluster::group::{Group, Replica};
 use crate::cluster::roles::NodeRole;
+use crate::shard_map::COPIES;
 use anabranch_types::{NodeId, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// A smaller group does not grow back after it loses a member, because groups grow only to odd sizes.
-const IN_PLACE_MEMBERS_MIN: usize = 3;
 
 /// What a node knows about the stored data of one of its replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -75,7 +73,9 @@ impl Survey<'_> {
     /// A stopped member never waits for one: it adds nothing to the quorum, and its entries pin its node's log. A
     /// running member goes only if `lacks_spare` is set and its own node can receive the replacement.
     pub fn remove_corrupt(&self, group: &Group, lacks_spare: bool) -> Option<Step> {
-        if group.members().count() < IN_PLACE_MEMBERS_MIN {
+        // Only the group of a cluster of two has to pass through a single copy.
+        let members_min = if has_pairs(self.map) && self.storage_nodes().count() == 2 { 2 } else { COPIES };
+        if group.members().count() < members_min {
             return None;
         }
         let can_receive =

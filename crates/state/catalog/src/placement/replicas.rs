@@ -4,13 +4,13 @@
 //! anyway, because the operator wants the node gone. That does not apply while a candidate is merely down, drained or
 //! not ready, or while no other member remains.
 //!
-//! A group grows only to odd sizes, but never drops a healthy copy just because nodes have left. Of three members two
+//! A group grows only to odd sizes, or from one member to two, and never drops a healthy copy just because nodes have left. Of three members two
 //! stay, so that each acknowledged record is still on two disks.
 //!
 //! A failed member is replaced in the same order, if a node is free. `repair.rs` has the other rules.
 
 use super::survey::Survey;
-use super::{JOINING_DOWN_MAX, ReplicaCondition, Step, odd_at_most};
+use super::{JOINING_DOWN_MAX, ReplicaCondition, Step, has_pairs, odd_at_most};
 use crate::cluster::group::{Group, Replica, ReplicaState};
 use crate::cluster::roles::NodeRole;
 use anabranch_types::NodeId;
@@ -24,12 +24,15 @@ pub(super) struct MemberCounts {
     pub departing: usize,
     /// Nodes that could accept another replica.
     pub free: usize,
+    /// Whether two nodes keep two copies.
+    pub has_pairs: bool,
 }
 
 impl MemberCounts {
     pub fn wanted(&self) -> usize {
         let possible = self.most.min(self.kept + self.free);
-        odd_at_most(possible).max(possible.min(self.kept + self.departing))
+        let grown = if possible == 2 && self.has_pairs { 2 } else { odd_at_most(possible) };
+        grown.max(possible.min(self.kept + self.departing))
     }
 }
 
@@ -58,6 +61,7 @@ impl<'a> Survey<'a> {
             kept: kept.len(),
             departing: departing.len(),
             free: free.len() + free_later,
+            has_pairs: has_pairs(self.map),
         };
 
         let lacks_spare = free.iter().all(|node| self.overflows(*node, id));
@@ -140,13 +144,14 @@ mod tests {
     use super::MemberCounts;
 
     fn wanted(kept: usize, departing: usize, free: usize) -> usize {
-        MemberCounts { most: 3, kept, departing, free }.wanted()
+        MemberCounts { most: 3, kept, departing, free, has_pairs: true }.wanted()
     }
 
     #[test]
-    fn a_group_has_one_member_on_one_or_two_nodes_and_three_from_three_on() {
+    fn a_group_has_a_member_on_each_of_up_to_three_nodes() {
         assert_eq!(wanted(1, 0, 0), 1);
-        assert_eq!(wanted(1, 0, 1), 1);
+        assert_eq!(wanted(1, 0, 1), 2);
+        assert_eq!(MemberCounts { most: 3, kept: 1, departing: 0, free: 1, has_pairs: false }.wanted(), 1);
         assert_eq!(wanted(1, 0, 2), 3);
         assert_eq!(wanted(1, 0, 9), 3);
     }
@@ -155,7 +160,7 @@ mod tests {
     fn members_on_departing_nodes_are_replaced_as_far_as_nodes_are_free() {
         assert_eq!(wanted(2, 1, 1), 3);
         assert_eq!(wanted(1, 2, 1), 2);
-        assert_eq!(wanted(0, 1, 2), 1);
+        assert_eq!(wanted(0, 1, 2), 2);
         assert_eq!(wanted(0, 3, 3), 3);
     }
 

@@ -252,8 +252,8 @@ fn stream_lines(status: &RecoveryStatus, group: u32) -> Vec<String> {
 }
 
 fn single_copy_line(plan: &RecoveryPlan) -> Option<String> {
-    let line = "These groups keep only one copy until the cluster has three active storage nodes: add nodes.";
-    (plan.storage_nodes < 3).then(|| line.to_owned())
+    let line = "These groups keep only one copy while the cluster has one active storage node: add nodes.";
+    (plan.storage_nodes < 2).then(|| line.to_owned())
 }
 
 fn keeps_tier(status: &RecoveryStatus, group: u32) -> bool {

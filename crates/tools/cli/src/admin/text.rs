@@ -63,11 +63,13 @@ fn upgrade_to_text(upgrade: &UpgradeStatus) -> String {
         format!("waits for nodes with an older build ({})", list(&upgrade.older_nodes))
     } else if !upgrade.down_nodes.is_empty() {
         format!("waits for nodes that do not respond ({}), and then for {remaining}", list(&upgrade.down_nodes))
+    } else if !upgrade.obstacles.is_empty() {
+        "waits for the changes below".to_owned()
     } else {
         format!("starts in {remaining}, or with `anabranch upgrade finish`")
     };
     let head = format!("upgrade: feature level {} {state}; until then you can roll back\n", upgrade.feature_level);
-    upgrade.warnings.iter().fold(head, |text, warning| text + "upgrade: " + warning + "\n")
+    upgrade.obstacles.iter().chain(&upgrade.warnings).fold(head, |text, warning| text + "upgrade: " + warning + "\n")
 }
 
 /// A row for each of the first streams, and a sum of the others. Empty without streams.

@@ -9,7 +9,7 @@ use super::status_details::{Checked, drop_broken_details};
 use crate::wire::charged::{Charged, MessageCharge};
 use crate::wire::checksummed;
 use crate::wire::link::handshake::{self, read_headers, write_headers};
-use crate::wire::network::PeerStream;
+use crate::wire::network::{ChannelBinding, PeerStream, Protection, Secured};
 use crate::wire::peers::PeerAddress;
 use crate::wire::rejection::{RejectedField, Rejection};
 use crate::wire::secret::Nonce;
@@ -53,6 +53,7 @@ struct Session {
     address: String,
     /// Where `address` led.
     route: Route,
+    protection: Protection,
     origin: Uri,
     caller: (HeaderName, HeaderValue),
     /// Set when the greeting is no longer valid, because an HTTP/2 proxy has switched to another upstream connection.
@@ -105,7 +106,7 @@ fn origin_of(address: &str) -> Result<Uri, OpenError> {
 pub(super) async fn open(lane: &Lane, address: &str, to: Route) -> Result<(Connection, Driver), OpenError> {
     let common = &lane.common;
     let origin = origin_of(address)?;
-    let stream = connect(common, address, &to).await?;
+    let (Secured { stream, binding }, protection) = connect(common, address, &to).await?;
     let options = &common.options;
     let stream = watched(stream, options.silence_max());
     let received = Arc::clone(&stream.policy().received);
@@ -132,7 +133,7 @@ pub(super) async fn open(lane: &Lane, address: &str, to: Route) -> Result<(Conne
     let mut driver: Driver = driver.boxed();
     let nonce = tokio::select! {
         biased;
-        greeted = greet(common, lane.node, &origin, &mut sender) => greeted?,
+        greeted = greet(common, lane.node, &origin, binding, &mut sender) => greeted?,
         ended = &mut driver => return Err(ended.map_or_else(|error| failed(&error), |()| failed(&"it was closed"))),
     };
 
@@ -141,6 +142,7 @@ pub(super) async fn open(lane: &Lane, address: &str, to: Route) -> Result<(Conne
         node: lane.node,
         address: address.to_owned(),
         route: to,
+        protection,
         origin,
         caller: common.identification.caller_header(lane.node, nonce),
         is_outdated: AtomicBool::new(false),
@@ -152,28 +154,36 @@ pub(super) async fn open(lane: &Lane, address: &str, to: Route) -> Result<(Conne
     Ok((Connection { sender, incarnation: Incarnation(0), greeted: Arc::new(session) }, driver))
 }
 
-/// Opens a stream with TLS or checksums, unless the listener knows neither.
-async fn connect(common: &Common, address: &str, to: &Route) -> Result<Box<dyn PeerStream>, OpenError> {
-    let stream = open_stream(common, address, to).await?;
-    if !common.options.network.needs_checksums() {
-        return Ok(stream);
-    }
-    match checksummed::request(stream, to.socket).await {
-        Ok(stream) => Ok(stream),
-        Err(error) => {
-            tracing::debug!(to = %to.socket, %error, "connecting without checksums, as to an older node");
-            open_stream(common, address, to).await
+/// Opens a stream with the first protection that the listener accepts.
+async fn connect(common: &Common, address: &str, to: &Route) -> Result<(Secured, Protection), OpenError> {
+    let network = &common.options.network;
+    let mut failure = None;
+    for &protection in network.protections() {
+        let stream = open_stream(common, to).await?;
+        let protected = async {
+            let mut secured = network.secure(stream, protection, address, to.socket).await?;
+            if protection == Protection::Checksums {
+                secured.stream = checksummed::request(secured.stream, to.socket).await?;
+            }
+            Ok::<_, std::io::Error>(secured)
+        };
+        match protected.await {
+            Ok(secured) => return Ok((secured, protection)),
+            Err(error) => {
+                tracing::debug!(to = %to.socket, ?protection, %error, "the listener has rejected a protection");
+                failure = Some(failed(&error));
+            }
         }
     }
+    Err(failure.expect("a network has a protection"))
 }
 
-async fn open_stream(common: &Common, address: &str, to: &Route) -> Result<Box<dyn PeerStream>, OpenError> {
+async fn open_stream(common: &Common, to: &Route) -> Result<Box<dyn PeerStream>, OpenError> {
     common.identification.check_origin(to.socket.ip()).map_err(|rejection| failed(&rejection))?;
-    let stream = match &to.detour {
-        None => common.options.network.connect(to.socket).await.map_err(|error| failed(&error))?,
-        Some(detour) => detour.tunnel(common, to.socket).await?,
-    };
-    common.options.network.secure(stream, address, to.socket).await.map_err(|error| failed(&error))
+    match &to.detour {
+        None => common.options.network.connect(to.socket).await.map_err(|error| failed(&error)),
+        Some(detour) => detour.tunnel(common, to.socket).await,
+    }
 }
 
 /// Connects to `node` and completes the handshake of a link, with `headers` added to the caller's. Also returns the
@@ -187,12 +197,12 @@ pub(super) async fn open_framed(
 ) -> Result<(Box<dyn PeerStream>, HeaderMap), OpenError> {
     let identification = &common.identification;
     let client_nonce = Nonce(common.env.random.u128());
-    let mut stream = connect(common, &peer.address, route).await?;
+    let (Secured { mut stream, binding }, _) = connect(common, &peer.address, route).await?;
     handshake::start(&mut stream).await.map_err(|error| failed(&error))?;
 
-    let greeting = identification.greet(&origin_of(&peer.address)?, client_nonce).into_parts().0.headers;
+    let greeting = identification.greet(&origin_of(&peer.address)?, client_nonce, binding).into_parts().0.headers;
     let greeted = exchange(common, &mut stream, greeting).await?;
-    let nonce = identification.check_greeting(&greeted, node, client_nonce).map_err(OpenError::Rejected)?;
+    let nonce = identification.check_greeting(&greeted, node, client_nonce, binding).map_err(OpenError::Rejected)?;
 
     headers.extend([identification.caller_header(node, nonce)]);
     route.mark(&mut headers);
@@ -217,17 +227,18 @@ async fn greet(
     common: &Common,
     node: NodeId,
     origin: &Uri,
+    binding: Option<ChannelBinding>,
     sender: &mut SendRequest<Body>,
 ) -> Result<Nonce, OpenError> {
     if common.identification.secret.is_none() {
         return Ok(Nonce::default());
     }
     let client_nonce = Nonce(common.env.random.u128());
-    let greeting = common.identification.greet(origin, client_nonce);
+    let greeting = common.identification.greet(origin, client_nonce, binding);
     let mut reply = sender.send_request(greeting).await.map_err(|error| failed(&ConnectionError::Sent(error)))?;
     let greeted = match rejection_in(reply.headers_mut()) {
         Some(rejection) => Err(rejection),
-        None => common.identification.check_greeting(reply.headers(), node, client_nonce),
+        None => common.identification.check_greeting(reply.headers(), node, client_nonce, binding),
     };
     greeted.map_err(OpenError::Rejected)
 }
@@ -270,6 +281,10 @@ impl Connection {
         let Session { common, node, address, route, .. } = &*self.greeted;
         let peer = PeerAddress { address: address.clone(), incarnation: self.incarnation };
         Ok(open_framed(common, *node, &peer, route, HeaderMap::new()).await?.0)
+    }
+
+    pub fn is_encrypted(&self) -> bool {
+        self.greeted.protection == Protection::Tls
     }
 
     pub fn route(&self) -> &Route {

@@ -32,6 +32,23 @@ impl PeerLinks {
         self.common.options.vitals.sync_latency()
     }
 
+    /// Whether `node` responds, but not with TLS.
+    pub async fn needs_plaintext(&self, node: NodeId) -> bool {
+        let lane = Arc::clone(&self.link(node).messages);
+        if lane.connection_for_probes().await.is_ok_and(|connection| connection.is_encrypted()) {
+            return false;
+        }
+
+        // The open connection may be older than the repair of its path.
+        let Some(peer) = self.common.peers.dial_address(node) else { return false };
+        let detour = self.common.detours.lock().get(&node).cloned();
+        let Ok((connection, _)) = dial(&lane, &peer.address, detour).await else { return false };
+        if connection.is_encrypted() {
+            lane.reconnect();
+        }
+        !connection.is_encrypted()
+    }
+
     /// Probes `node` until it or this node is removed. The results are in [`crate::PeerOptions::vitals`].
     pub fn probe(&self, node: NodeId) -> BoxFuture<'_, ()> {
         Box::pin(async move {

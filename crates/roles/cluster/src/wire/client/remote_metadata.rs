@@ -38,7 +38,12 @@ impl RemoteMetadata {
                 u16::try_from(reply.feature_level).map_err(|error| CodecError::invalid("feature level", error))?;
             let wait = Duration::from_secs(reply.wait_seconds);
             let waited = reply.waited_seconds.map(Duration::from_secs);
-            Ok(Ok((feature_level > 0).then_some(UpgradeReport { feature_level, wait, waited })))
+            Ok(Ok((feature_level > 0).then_some(UpgradeReport {
+                feature_level,
+                wait,
+                waited,
+                obstacles: reply.obstacles,
+            })))
         };
         Box::pin(async move {
             let call = RoleCall { is_optional: true, ..self.prepare("Upgrade", GroupId::METADATA, message)? };

@@ -107,9 +107,11 @@ fn a_greeting_authenticates_only_the_expected_listener() {
     let caller = node(1, SECRET);
     let greeted = |listener: &Identification, to: u64, client_nonce: u128| {
         // Use a greeting that the listener accepts: an impostor would respond regardless.
-        let greeting = listener.greet(&origin(), Nonce(3));
-        let response = listener.respond_to_greeting(greeting.headers(), NONCE).unwrap();
-        caller.check_greeting(response.headers(), NodeId(to), Nonce(client_nonce)).map_err(|rejection| rejection.field)
+        let greeting = listener.greet(&origin(), Nonce(3), None);
+        let response = listener.respond_to_greeting(greeting.headers(), NONCE, None).unwrap();
+        caller
+            .check_greeting(response.headers(), NodeId(to), Nonce(client_nonce), None)
+            .map_err(|rejection| rejection.field)
     };
     assert_eq!(greeted(&node(2, SECRET), 2, 3), Ok(NONCE));
     assert_eq!(greeted(&node(2, SECRET), 0, 3), Ok(NONCE), "a joining node accepts any listener");
@@ -117,7 +119,7 @@ fn a_greeting_authenticates_only_the_expected_listener() {
     assert_eq!(greeted(&node(2, SECRET), 2, 4), Err(RejectedField::Secret), "a response to another greeting");
     assert_eq!(greeted(&node(2, Some("another secret, as long")), 2, 3), Err(RejectedField::Secret));
     assert_eq!(greeted(&node(2, None), 2, 3), Err(RejectedField::Secret));
-    let silent = caller.check_greeting(&HeaderMap::new(), NodeId(2), NONCE).unwrap_err();
+    let silent = caller.check_greeting(&HeaderMap::new(), NodeId(2), NONCE, None).unwrap_err();
     assert_eq!(silent.field, RejectedField::Identity);
 }
 
@@ -130,9 +132,9 @@ fn nodes_talk_while_their_secret_changes_step_by_step() {
     // In the last pair the caller knows only the new secret, so the response must not use the old one.
     for (from, to) in [(0, 1), (1, 0), (1, 2), (2, 1), (2, 3), (3, 2), (3, 1)] {
         let (caller, listener) = (at(from, 1), at(to, 2));
-        let greeting = caller.greet(&origin(), Nonce(3));
-        let response = listener.respond_to_greeting(greeting.headers(), NONCE).unwrap();
-        assert_eq!(caller.check_greeting(response.headers(), NodeId(2), Nonce(3)), Ok(NONCE));
+        let greeting = caller.greet(&origin(), Nonce(3), None);
+        let response = listener.respond_to_greeting(greeting.headers(), NONCE, None).unwrap();
+        assert_eq!(caller.check_greeting(response.headers(), NodeId(2), Nonce(3), None), Ok(NONCE));
         let call = headers(caller.caller_header(NodeId(2), NONCE));
         assert_eq!(listener.check_caller(&call, AWAY, NONCE, &Known, false), Ok(caller.this));
     }
@@ -141,8 +143,8 @@ fn nodes_talk_while_their_secret_changes_step_by_step() {
 #[test]
 fn a_caller_without_the_secret_gets_no_tag_to_guess_against() {
     for outsider in [node(1, None), node(1, Some("another secret, as long"))] {
-        let greeting = outsider.greet(&origin(), Nonce(3));
-        let rejection = node(2, SECRET).respond_to_greeting(greeting.headers(), NONCE).unwrap_err();
+        let greeting = outsider.greet(&origin(), Nonce(3), None);
+        let rejection = node(2, SECRET).respond_to_greeting(greeting.headers(), NONCE, None).unwrap_err();
         assert_eq!(rejection.field, RejectedField::Secret);
     }
 }

@@ -4,7 +4,7 @@ use super::PeerServer;
 use super::protocol::Http2Stream;
 use super::slots::Slot;
 use crate::wire::checksummed;
-use crate::wire::network::{PeerListener, PeerStream};
+use crate::wire::network::{PeerListener, PeerStream, Secured};
 use crate::wire::secret::Nonce;
 use crate::wire::watched::watched;
 use anabranch_runtime::OnFailure;
@@ -48,7 +48,7 @@ impl PeerServer {
 
     fn serve_connection(
         self: Arc<Self>,
-        handshake: BoxFuture<'static, io::Result<Box<dyn PeerStream>>>,
+        handshake: BoxFuture<'static, io::Result<Secured>>,
         origin: SocketAddr,
         slot: Arc<Slot>,
     ) -> BoxFuture<'static, ()> {
@@ -64,8 +64,12 @@ impl PeerServer {
             };
 
             let serving = async {
-                let Some(stream) = self.env.tasks.until_stopped(handshake).await else { return Ok(()) };
-                let Some(stream) = self.serve_stream(stream?, origin, &slot).await? else { return Ok(()) };
+                let Some(secured) = self.env.tasks.until_stopped(handshake).await else { return Ok(()) };
+                let Secured { stream, binding } = secured?;
+                if let Some(binding) = binding {
+                    slot.binding.get_or_init(|| binding);
+                }
+                let Some(stream) = self.serve_stream(stream, origin, &slot).await? else { return Ok(()) };
                 let handshake = checksummed::accept(stream, origin);
                 let Some(stream) = self.env.tasks.until_stopped(handshake).await else { return Ok(()) };
                 self.serve_stream(stream?, origin, &slot).await.map(drop)

@@ -89,7 +89,7 @@ impl PeerServer {
     ) -> Result<NodeIdentity, Box<Response<Body>>> {
         let identification = &self.identification;
         let checked = match service {
-            GREETING => match identification.respond_to_greeting(headers, nonce) {
+            GREETING => match identification.respond_to_greeting(headers, nonce, slot.binding.get().copied()) {
                 Ok(response) => {
                     slot.mark_greeted();
                     return Err(Box::new(response));

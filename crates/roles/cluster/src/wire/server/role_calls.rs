@@ -173,6 +173,7 @@ async fn upgrade(roles: &PeerServices, request: proto::UpgradeRequest) -> Result
         feature_level: report.feature_level.into(),
         wait_seconds: report.wait.as_secs(),
         waited_seconds: report.waited.map(|waited| waited.as_secs()),
+        obstacles: report.obstacles,
     })
 }
 

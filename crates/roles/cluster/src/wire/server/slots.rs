@@ -4,6 +4,7 @@
 //! limits, and only the latter grows with the cluster. At the limit, a new pending connection evicts the oldest.
 
 use crate::wire::config::PeerOptions;
+use crate::wire::network::ChannelBinding;
 use crate::wire::rejection::{RejectedField, Rejection};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
@@ -26,6 +27,8 @@ pub(super) struct Slots {
 #[derive(Default)]
 pub(super) struct Slot {
     permit: OnceLock<Arc<()>>,
+    /// Set after a TLS handshake that has verified no certificate.
+    pub binding: OnceLock<ChannelBinding>,
     /// Whether the caller has proved in a greeting that it knows the secret.
     greeted: AtomicBool,
     /// Calls that failed authentication.
