@@ -2,13 +2,94 @@
 //!
 //! These functions block, and use the operating system's disk. The log uses the injected [`Fs`](crate::fs::Fs) instead.
 
-use std::fs::{self, DirBuilder, File};
+use rustix::fs::{Mode, OFlags};
+use std::fs::{self, DirBuilder, File, Permissions};
 use std::io::{self, BufWriter, ErrorKind, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::Path;
 
 /// The mode of a file whose permissions only the umask limits.
 pub const MODE_DEFAULT: u32 = 0o666;
+
+const GROUP_WRITES: u32 = 0o020;
+/// The sticky bit, and the right of all users to write, as `/tmp` has them.
+const PUBLIC: u32 = 0o1002;
+
+/// Creates files and directories that only their owner can access, and a group with which an operator shares them.
+///
+/// A directory is shared if its group may write to it. The umask has no effect on that group's access.
+#[derive(Debug, Clone, Copy)]
+pub struct Private {
+    group: Option<u32>,
+}
+
+impl Private {
+    /// The access for everything below `dir`. If that does not exist yet, its nearest ancestor decides.
+    pub fn below(dir: &Path) -> Self {
+        let found = dir.ancestors().chain([Path::new(".")]).find_map(|dir| fs::metadata(dir).ok());
+        let shared = found.filter(|dir| dir.mode() & GROUP_WRITES != 0 && dir.mode() & PUBLIC != PUBLIC);
+        Private { group: shared.map(|dir| dir.gid()) }
+    }
+
+    /// Creates `dir` and its missing ancestors.
+    ///
+    /// # Errors
+    /// `NotADirectory` if a file is in the way, or any other I/O error.
+    pub fn create_dir(self, dir: &Path) -> io::Result<()> {
+        if dir.is_dir() {
+            return Ok(());
+        }
+        self.create_dir(parent(dir))?;
+        match DirBuilder::new().mode(0o700).create(dir) {
+            Ok(()) => self.share(dir, 0o2770),
+            Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
+            Err(_) if !dir.is_dir() => return Err(rustix::io::Errno::NOTDIR.into()),
+            // Another process that created it meanwhile may not have synced it yet.
+            Err(_) => {}
+        }
+        sync_parent(dir)
+    }
+
+    /// Opens the file at `path` for appending, and creates it if it is missing.
+    ///
+    /// # Errors
+    /// Any I/O error.
+    pub fn append(self, path: &Path) -> io::Result<File> {
+        let is_new = !path.exists();
+        let file = File::options().create(true).append(true).mode(0o600).open(path)?;
+        if is_new {
+            self.share(path, 0o660);
+        }
+        Ok(file)
+    }
+
+    /// As [`replace_with`].
+    ///
+    /// # Errors
+    /// As for [`replace_with`].
+    pub fn replace_with<E: From<io::Error>>(
+        self,
+        path: &Path,
+        temporary: &Path,
+        fill: impl FnOnce(&mut dyn Write) -> Result<(), E>,
+    ) -> Result<File, E> {
+        replace_with(path, temporary, 0o600, |out| {
+            self.share(temporary, 0o660);
+            fill(out)
+        })
+    }
+
+    /// A new entry stays private if its owner is not in the group, or if the file system has no modes.
+    fn share(self, path: &Path, mode: u32) {
+        let Some(group) = self.group else { return };
+        // A member of the group could have replaced it with a link to another file of the owner.
+        let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        let Ok(file) = rustix::fs::open(path, flags, Mode::empty()).map(File::from) else { return };
+        if file.metadata().is_ok_and(|own| own.gid() == group) || fchown(&file, None, Some(group)).is_ok() {
+            let _stays_private = file.set_permissions(Permissions::from_mode(mode));
+        }
+    }
+}
 
 /// Replaces the file at `path` with `bytes`, through the temporary file `PATH.new`.
 ///
@@ -54,16 +135,7 @@ pub fn replace_with<E: From<io::Error>>(
 /// # Errors
 /// `NotADirectory` if a file is in the way, or any other I/O error.
 pub fn create_dir(dir: &Path) -> io::Result<()> {
-    if dir.is_dir() {
-        return Ok(());
-    }
-    create_dir(parent(dir))?;
-    match DirBuilder::new().mode(0o700).create(dir) {
-        Err(error) if error.kind() != ErrorKind::AlreadyExists => Err(error),
-        Err(_) if !dir.is_dir() => Err(rustix::io::Errno::NOTDIR.into()),
-        // Another process that created it meanwhile may not have synced it yet.
-        Ok(()) | Err(_) => sync_parent(dir),
-    }
+    Private { group: None }.create_dir(dir)
 }
 
 /// Makes all earlier creations, renames and removals in `dir` durable.
@@ -89,7 +161,6 @@ fn parent(path: &Path) -> &Path {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::os::unix::fs::PermissionsExt;
 
     fn mode(path: &Path) -> u32 {
         fs::metadata(path).unwrap().permissions().mode() & 0o777

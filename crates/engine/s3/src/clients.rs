@@ -1,11 +1,13 @@
 //! The HTTP clients of one bucket.
 
+use crate::directory::Directory;
 use crate::error::is_rejection;
 use crate::options::S3Options;
 use crate::platform::variable;
 use crate::silence::SilenceLimit;
 use http::HeaderValue;
 use object_store::aws::{AmazonS3Builder, Checksum};
+use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
 use object_store::{ClientOptions, ObjectStore, PutOptions, PutPayload};
@@ -22,11 +24,23 @@ pub struct Clients {
     with_checksums: Arc<dyn ObjectStore>,
     /// Some compatible stores reject those headers. The signature covers the body without them too.
     omits_checksums: AtomicBool,
+    /// Serves the puts, if the location is a directory.
+    directory: Option<Directory>,
 }
 
 impl Clients {
     pub fn of(store: Arc<dyn ObjectStore>) -> Self {
-        Clients { with_checksums: Arc::clone(&store), others: store, omits_checksums: AtomicBool::new(false) }
+        Clients {
+            with_checksums: Arc::clone(&store),
+            others: store,
+            omits_checksums: AtomicBool::new(false),
+            directory: None,
+        }
+    }
+
+    pub(crate) fn of_directory(directory: Directory) -> Self {
+        let store: Arc<dyn ObjectStore> = Arc::<LocalFileSystem>::clone(&directory.store);
+        Clients { directory: Some(directory), ..Clients::of(store) }
     }
 
     /// Completes a builder of `s3`. A request fails after `silence_max` without progress.
@@ -57,6 +71,7 @@ impl Clients {
             )?,
             others: build(builder.with_client_options(client))?,
             omits_checksums: AtomicBool::new(omits),
+            directory: None,
         })
     }
 
@@ -70,6 +85,9 @@ impl Clients {
     /// # Errors
     /// The store's. If it rejects both forms, that of the form without a checksum.
     pub async fn put(&self, path: &Path, payload: PutPayload, options: PutOptions) -> object_store::Result<()> {
+        if let Some(directory) = &self.directory {
+            return directory.put(path, payload).await;
+        }
         if !self.omits_checksums.load(Ordering::Relaxed) {
             return self.with_checksums.put_opts(path, payload, options).await.map(drop);
         }

@@ -2,6 +2,7 @@
 
 mod bucket;
 mod clients;
+mod directory;
 mod error;
 mod location;
 mod options;

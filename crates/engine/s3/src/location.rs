@@ -1,11 +1,12 @@
 //! Opens the store that a location names: a directory, or `s3://BUCKET/PREFIX`.
 
 use crate::clients::Clients;
+use crate::directory::Directory;
 use crate::options::S3Options;
+use anabranch_runtime::durable::Private;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{ClientOptions, RetryConfig};
-use std::os::unix::fs::DirBuilderExt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -45,16 +46,16 @@ impl Location<'_> {
     }
 
     fn open_directory(&self) -> Result<Clients, String> {
+        let root = std::path::absolute(self.text).map_err(|error| error.to_string())?;
         if self.may_create {
-            // It holds the records of all streams.
-            let created = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(self.text);
-            created.map_err(|error| error.to_string())?;
+            Private::below(&root).create_dir(&root).map_err(|error| error.to_string())?;
         }
         if !std::fs::metadata(self.text).map_err(|error| error.to_string())?.is_dir() {
             return Err("it is not a directory".to_owned());
         }
         let store = LocalFileSystem::new_with_prefix(self.text).map_err(|error| error.to_string())?;
-        Ok(Clients::of(Arc::new(store.with_fsync(true).with_automatic_cleanup(true))))
+        let store = Arc::new(store.with_fsync(true).with_automatic_cleanup(true));
+        Ok(Clients::of_directory(Directory { store, root }))
     }
 
     fn open_bucket(self, bucket_and_prefix: &str) -> Result<Clients, String> {

@@ -11,7 +11,7 @@ use crate::reader::{Lane, PAGE_BYTES, Page, Position};
 use crate::record::{Record, order};
 use crate::state::{State, replace, unwritable};
 use crate::stream::{Identity, Shard, Shards, Summary, is_shard_id};
-use anabranch_runtime::durable;
+use anabranch_runtime::durable::{self, Private};
 use anabranch_types::without_bom;
 use anyhow::{Context, ensure};
 use lines::{LINE_BYTES_MAX, Lines, Parts, write_members};
@@ -19,7 +19,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::Read;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::task::spawn_blocking;
@@ -28,8 +27,6 @@ use verify::Salvage;
 const VERSION: u64 = 1;
 const MANIFEST: &str = "stream.json";
 const MANIFEST_BYTES_MAX: u64 = 64 << 20;
-/// The files hold plain records, also those of an encrypted stream.
-const MODE_PRIVATE: u32 = 0o600;
 
 #[derive(Deserialize)]
 struct Version {
@@ -84,7 +81,9 @@ fn file_of(directory: &Path, shard: &str) -> PathBuf {
 
 /// Creates the directory of an export. Without its state, files in it are not ours to overwrite.
 pub(crate) fn prepare(directory: &Path, state: &Path) -> anyhow::Result<()> {
-    durable::create_dir(directory).with_context(|| format!("cannot create the directory {}", directory.display()))?;
+    Private::below(directory)
+        .create_dir(directory)
+        .with_context(|| format!("cannot create the directory {}", directory.display()))?;
     let is_other = |path: PathBuf| path.with_extension("") != state && !path.ends_with("lost+found");
     let has_others = fs::read_dir(directory)?.flatten().map(|entry| entry.path()).any(is_other);
     ensure!(state.exists() || !has_others, "{} is not empty; export to a new directory", directory.display());
@@ -115,8 +114,10 @@ pub(crate) async fn append(directory: &Path, shard: &str, length: u64, records: 
         return Ok(length);
     }
     let failed = unwritable(&path);
+    let directory = directory.to_owned();
     let write = move || {
-        let file = File::options().create(true).append(true).mode(MODE_PRIVATE).open(&path)?;
+        // It holds plain records, also those of an encrypted stream.
+        let file = Private::below(&directory).append(&path)?;
         file.set_len(length)?;
         write_members(&file, &shard, records).inspect_err(|_| drop(file.set_len(length)))?;
         file.sync_data()?;

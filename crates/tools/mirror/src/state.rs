@@ -207,7 +207,9 @@ pub(crate) fn unwritable(path: &Path) -> String {
 /// Replaces a file atomically and durably.
 pub(crate) fn replace(path: &Path, fill: impl FnOnce(&mut dyn Write) -> anyhow::Result<()>) -> anyhow::Result<File> {
     let temporary = path.with_added_extension("new");
-    durable::replace_with(path, &temporary, durable::MODE_DEFAULT, fill).with_context(|| unwritable(path))
+    durable::Private::below(path.parent().unwrap_or(path))
+        .replace_with(path, &temporary, fill)
+        .with_context(|| unwritable(path))
 }
 
 pub(crate) struct Journal {
