@@ -57,14 +57,15 @@ def a_copy_undoes_a_trim_and_either_stream_outlives_the_objects_of_the_other(sta
     assert read(api, "again") == records[kept]
 
 
-def a_copy_has_the_checkpoints_but_no_policy_consumer_queue_or_channel(start_node, tmp_path):
+def a_copy_has_the_checkpoints_and_the_policy_but_no_consumer_queue_or_channel(start_node, tmp_path):
     with archive.Store() as store:
         api = start_node(environment=store.variables).api
         archive.create_stream(api, "orders")
         run = Commands(api)
         client = clients.kinesis(api)
         arn = run.json("stream", "describe", "orders")["arn"]
-        denial = {"Effect": "Deny", "Principal": {"AWS": "1" * 12}, "Action": "kinesis:GetRecords", "Resource": arn}
+        analyst = {"AWS": "arn:aws:iam::111111111111:user/analyst"}
+        denial = {"Effect": "Deny", "Principal": analyst, "Action": "kinesis:GetRecords", "Resource": arn}
         client.put_resource_policy(ResourceARN=arn, Policy=json.dumps({"Version": "2012-10-17", "Statement": [denial]}))
         client.register_stream_consumer(StreamARN=arn, ConsumerName="audit")
         run.output("queue", "create", "jobs", "--stream=orders", "--from=start")
@@ -75,12 +76,14 @@ def a_copy_has_the_checkpoints_but_no_policy_consumer_queue_or_channel(start_nod
 
         def attached(arn):
             policy = client.get_resource_policy(ResourceARN=arn)["Policy"]
-            return "Deny" in policy, len(client.list_stream_consumers(StreamARN=arn)["Consumers"])
+            return "Deny" in policy and f'"{arn}"' in policy, len(
+                client.list_stream_consumers(StreamARN=arn)["Consumers"]
+            )
 
         done = run.run("backup", "restore", tmp_path / "backups", *AS_COPY)
-        assert done.returncode == 0 and b"Rules that name orders do not apply" in done.stderr, done.stderr
+        assert done.returncode == 0 and b"Identity policies that name orders do not apply" in done.stderr, done.stderr
         assert attached(arn) == (True, 1)
-        assert attached(arn.replace("orders", "copy")) == (False, 0)
+        assert attached(arn.replace("orders", "copy")) == (True, 0)
         assert run.output("queue", "ls").count(b"jobs") == 1
         assert len(client.list_channels()["ChannelSummaries"]) == 1
         for stream in ("copy", "orders"):

@@ -8,7 +8,7 @@ use crate::rows::{RowKey, decode_value, encode_value};
 use crate::shard_map::ShardMap;
 use crate::stream::attachment::{Attachment, AttachmentSettings};
 use crate::stream::consumer::Consumers;
-use crate::stream::policy::Policies;
+use crate::stream::policy::{Policies, PolicyRow};
 use crate::stream::reshard::ReshardHistory;
 use crate::stream::{Stream, StreamMap, StreamStatus};
 use anabranch_types::{DataKeyId, RequestId, StreamName};
@@ -38,11 +38,13 @@ impl Image {
         Image::of(ShardMap { streams, ..ShardMap::default() }).with_secrets(|| TokenSecret::new([0; 32]))
     }
 
-    /// The rows of a copy that can exist together with the stream. It has no policies, which name the original, and no
-    /// registered consumers, queues or channels, whose ids are the original's.
+    /// The rows of a copy that can exist together with the stream. It has the stream's own policy. It has no registered
+    /// consumers, queues or channels, whose ids are the original's.
     pub fn of_copy(map: &StreamMap, name: StreamName, request: RequestId) -> Self {
+        let policy = map.policy(None).map(|policy| policy.renamed(&map.stream.name, &name));
+        let policies = policy.map(|policy| (None, PolicyRow { policy: Some(policy), recent: Vec::new() }));
         let renamed = map.with_stream(Stream { name, request, ..map.stream.clone() });
-        Image::of_stream(&renamed.with_consumers(Consumers::default()).with_policies(Policies::new()))
+        Image::of_stream(&renamed.with_consumers(Consumers::default()).with_policies(Policies::from_iter(policies)))
     }
 
     /// Gives each queue a secret from `generate`. A restore must do this, which also invalidates old receipt handles.

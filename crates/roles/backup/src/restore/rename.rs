@@ -85,8 +85,8 @@ impl Job<'_> {
 
         let original = &source.stream.name;
         self.warn(format!(
-            "{name} gets no resource policy, registered consumer, queue or channel of {original}. Rules that name \
-             {original} do not apply to it, including those that deny access"
+            "{name} gets the resource policy of {original}, but no registered consumer, queue or channel. Identity \
+             policies that name {original} do not apply to it, including those that deny access"
         ));
         Ok(())
     }

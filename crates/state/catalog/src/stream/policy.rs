@@ -4,10 +4,10 @@
 //! does not parse policies: builds may support different features, and replicas must not diverge (D5).
 
 use crate::codec::fields;
-use crate::limits::RECENT_POLICY_CALLS_MAX;
+use crate::limits::{POLICY_BYTES_MAX, RECENT_POLICY_CALLS_MAX};
 use crate::recent::push_bounded;
 use crate::stream::consumer::Consumers;
-use anabranch_types::{MapVersion, RequestId};
+use anabranch_types::{MapVersion, RequestId, StreamName};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -15,11 +15,24 @@ use std::sync::Arc;
 pub struct ResourcePolicy {
     /// Unique. It is the first map version that contains it.
     pub id: MapVersion,
-    /// JSON, as it was written; at most [`crate::limits::POLICY_BYTES_MAX`].
+    /// JSON, as it was written; at most [`POLICY_BYTES_MAX`].
     pub text: String,
 }
 
 fields!(ResourcePolicy { id, text });
+
+impl ResourcePolicy {
+    /// The policy with the ARN of stream `new`. One that would get too long keeps its text, and still applies: an attached
+    /// policy is evaluated without its `Resource`.
+    pub(crate) fn renamed(&self, old: &StreamName, new: &StreamName) -> Self {
+        let rename = |text: String, slash: &str| {
+            text.replace(&format!(":stream{slash}{old}\""), &format!(":stream{slash}{new}\""))
+        };
+        // JSON can escape a slash.
+        let text = ["/", "\\/"].into_iter().fold(self.text.clone(), rename);
+        if text.len() > POLICY_BYTES_MAX { self.clone() } else { ResourcePolicy { id: self.id, text } }
+    }
+}
 
 /// The row of a resource that ever had a policy.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
