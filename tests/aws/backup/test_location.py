@@ -7,6 +7,7 @@ import random
 import signal
 import tarfile
 import threading
+from datetime import UTC, datetime
 from pathlib import Path
 
 import clients
@@ -139,6 +140,19 @@ def a_manifest_with_histories_is_restored(start_node, tmp_path):
     api = start_node().api
     Commands(api).output("backup", "restore", tmp_path / "backups")
     assert _data(api, "orders") == [b"child", b"kept"]
+
+
+def a_manifest_with_ages_is_restored_with_the_delay_of_its_source(start_node, tmp_path):
+    """The fixture's cluster was stopped at this time. Ten days later it was started, and took the location over."""
+    stopped = datetime(2027, 1, 5, 21, 35, 5, tzinfo=UTC)
+    with tarfile.open(Path(__file__).parents[1] / "fixtures/backup-ages.tar.xz") as fixture:
+        fixture.extractall(tmp_path)
+    anabranch = Commands(start_node().api)
+    anabranch.output("backup", "restore", tmp_path / "backups")
+    assert anabranch.output("tail", "orders", "--from=start", "--exit-at-end").split() == [b"old"]
+    delay = anabranch.json("stream", "describe", "orders")["storage"].get("expiry_delay_seconds", 0)
+    assert delay == pytest.approx(max((datetime.now(UTC) - stopped).total_seconds(), 0), abs=300)
+    anabranch.output("backup", "create", tmp_path / "backups")
 
 
 def every_put_to_a_bucket_has_the_checksum_that_object_lock_requires(node):

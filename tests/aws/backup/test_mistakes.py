@@ -85,3 +85,17 @@ def a_take_over_without_a_restore_names_the_backup_that_it_hides(start_node, tmp
     assert "WARNING" not in notes(api, "restore", "--id", hidden)
     assert read(api, STREAM) == records
     assert "--id" not in notes(api, "create", "--take-over")
+
+
+def a_listing_marks_a_salvage(start_node, tmp_path):
+    location = tmp_path / "backups"
+    node = start_node(f"--stream={STREAM}:1")
+    anabranch = Commands(node.api)
+    put(node.api, STREAM)
+    anabranch.output("backup", "create", location)
+    node.stop()
+    anabranch.output("backup", "salvage", location, "--data-dir", node.data_dir)
+
+    assert [backup.get("salvaged") for backup in anabranch.json("backup", "ls", location)["backups"]] == [None, True]
+    *_, row, note = anabranch.output("backup", "ls", location).splitlines()
+    assert row[:1].isdigit() and b"salvaged" in note

@@ -18,6 +18,7 @@ from botocore.exceptions import ClientError
 from cluster import Cluster, page, wait_until
 from data_commands import SECONDS_MAX, Commands, numbered
 from load import Load
+from skipped_time import SkippedTime
 from stall import Stall
 
 MIB = 1 << 20
@@ -94,7 +95,8 @@ def a_stream_that_is_deleted_twice_comes_back_twice_above_all_its_numbers(start_
     _put(anabranch, "orders", range(50, 100))
     arn = client.describe_stream_summary(StreamName="orders")["StreamDescriptionSummary"]["StreamARN"]
     client.register_stream_consumer(StreamARN=arn, ConsumerName="audit")
-    denial = {"Effect": "Deny", "Principal": {"AWS": "111111111111"}, "Action": "kinesis:GetRecords", "Resource": arn}
+    analyst = {"AWS": "arn:aws:iam::111111111111:user/analyst"}
+    denial = {"Effect": "Deny", "Principal": analyst, "Action": "kinesis:GetRecords", "Resource": arn}
     client.put_resource_policy(ResourceARN=arn, Policy=json.dumps({"Version": "2012-10-17", "Statement": [denial]}))
     tables.create_table(**TABLE)
     processed = _consume(anabranch, "orders", 60)
@@ -314,3 +316,20 @@ def a_cluster_that_is_destroyed_under_load_loses_only_the_end_of_each_shard(star
     seconds = newest + 1 - min((_arrival_s(number) for _, number in lost), default=newest + 1)
     with capsys.disabled():
         print(f"\nlost {len(lost)} of {len(issued)} acknowledged records, from the last {seconds} s at most")
+
+
+@pytest.mark.slow
+def a_cancelled_restore_leaves_no_table_that_is_dated_after_its_backup(start_node, tmp_path, monkeypatch):
+    ahead = SkippedTime(tmp_path, monkeypatch)
+    ahead.skip(60)
+    old = start_node("--stream", "orders:1", environment=ahead.environment)
+    clients.kinesis(old.api).put_record(StreamName="orders", PartitionKey="k", Data=random.Random(1).randbytes(50_000))
+    _tables(old.api).create_table(**TABLE)
+    location = tmp_path / "backups"
+    Commands(old.api).output("backup", "create", location)
+    _flip_largest(location)
+
+    new = start_node()
+    assert "cancel-restore" in Commands(new.api).error("backup", "restore", location)
+    Commands(new.api).output("backup", "cancel-restore")
+    assert _tables(new.api).list_tables()["TableNames"] == []

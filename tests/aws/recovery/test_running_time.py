@@ -230,35 +230,110 @@ def a_shutdown_is_no_part_of_the_grace_period_of_the_tier(start, tmp_path):
     wait_until(lambda: not tiered.in_tier(tier, records), "the deletion")
 
 
-def restored_records_expire_by_their_timestamps_after_a_notice(start, tmp_path):
+def the_time_between_a_backup_and_its_restore_does_not_count(start, tmp_path):
+    lost = start()
+    lost.create("orders", "24h")
+    lost.run("stream", "split", "orders", "shardId-000000000000")
+    lost.run_for(20 * HOUR)
+    lost.run("backup", "create", tmp_path / "backups")
+    lost.members[0].stop()
+    lost.time.skip(60 * HOUR)
+
     site = start()
-    for stream in ("lost", "kept"):
-        site.create(stream, "24h")
-    site.stop_for(10 * DAY)
-    site.run("backup", "create", tmp_path / "backups")
-    for stream in ("lost", "kept"):
-        site.run("stream", "delete", stream)
-
-    notes = site.commands.run("backup", "restore", tmp_path / "backups", "--stream=lost").stderr.decode()
-    [hours] = re.findall(r"any records of lost that arrived .* --min-retention (\d+)", notes)
-    site.run("backup", "restore", tmp_path / "backups", "--stream=kept", "--min-retention", hours)
-    site.run_for(23 * HOUR)
-    assert [site.read("lost"), site.read("kept")] == [[], [b"old"]]
+    done = site.commands.run("backup", "restore", tmp_path / "backups")
+    assert done.returncode == 0 and b"WARNING" not in done.stderr, done.stderr
+    site.run("put", "orders", stdin=b"new")
+    assert site.delay_hours("orders") == 60
+    site.stop_for(5 * HOUR)
+    site.run_for(3 * HOUR)
+    assert site.read("orders") == [b"old", b"new"]
     site.run_for(2 * HOUR)
-    assert site.read("kept") == []
+    assert site.read("orders") == [b"new"]
+    site.run_for(20 * HOUR)
+    assert (site.read("orders"), site.delay_hours("orders")) == ([], 0)
+    lost.members[0].start()
 
 
-def a_restore_advises_no_retention_for_records_that_are_older_than_a_year(start, tmp_path):
+def a_chosen_stream_keeps_the_shutdowns_of_its_source_and_delays_no_other_stream(start, tmp_path):
     site = start()
     site.create("orders", "24h")
-    created = site.commands.json("backup", "create", tmp_path / "backups")["created"]
-    site.stop_for(400 * DAY)
+    site.run_for(20 * HOUR)
+    site.stop_for(10 * DAY)
+    site.run("backup", "create", tmp_path / "backups")
+    site.run("stream", "delete", "orders")
+    site.create("other", "24h")
+    site.run_for(400 * DAY)
 
-    done = site.commands.run("backup", "restore", tmp_path / "backups", "--stream=orders", "--as=copy")
-    notes = done.stderr.decode()
-    [(first, last)] = re.findall(r"any records of orders that arrived from (\S+) to (\S+) expire", notes)
-    assert first <= last <= created
-    assert notes.count("no retention period keeps") == 2 and "--min-retention" not in notes
+    site.run("put", "other", stdin=b"new")
+    site.run("backup", "restore", tmp_path / "backups", "--stream=orders")
+    site.run_for(3 * HOUR)
+    assert [site.read("orders"), site.read("other")] == [[b"old"], [b"new"]]
+    assert site.delay_hours("other") == 0
+    site.run_for(2 * HOUR)
+    assert site.read("orders") == []
+
+
+def a_salvage_has_the_age_at_which_its_node_stopped(start, tmp_path):
+    lost = start()
+    lost.create("orders", "24h")
+    lost.run_for(20 * HOUR)
+    lost.members[0].stop()
+    lost.time.skip(10 * HOUR)
+    lost.run("backup", "salvage", tmp_path / "backups", "--data-dir", lost.members[0].data)
+
+    site = start()
+    site.run("backup", "restore", tmp_path / "backups")
+    site.run_for(3 * HOUR)
+    assert site.read("orders") == [b"old"]
+    site.run("node", "confirm-clock")
+    assert site.read("orders") == []
+    lost.members[0].start()
+
+
+def referenced_records_outlast_their_retention_in_a_restore_until_the_tier_deletes_them(start, tmp_path):
+    tier = tmp_path / "tier"
+    tier.mkdir()
+    site = start(settings=f'[tier]\nlocation = "{tier}"\ngrace_seconds = {DAY}\n')
+    api = site.members[0].api
+    site.create("orders", "1h")
+    site.run("stream", "retention", "orders", "--local", "1s")
+    records = tiered.put_object(api, "orders")
+    objects = set(tiered.objects(tier))
+    site.run("backup", "create", tmp_path / "backups", "--refer-to-tier")
+    restore = ("backup", "restore", tmp_path / "backups", "--stream=orders")
+
+    site.run_for(2 * HOUR)
+    assert site.read("orders") == []
+    site.run(*restore, "--as=early")
+    assert records.items() <= tiered.read(api, "early").items()
+
+    site.run_for(2 * DAY)
+    wait_until(lambda: objects.isdisjoint(tiered.objects(tier)), "the end of the grace period")
+    done = site.commands.run(*restore, "--as=late")
+    assert done.returncode == 0 and b"the tier has deleted them" in done.stderr, done.stderr
+
+
+def a_backup_of_the_last_release_is_restored_whole_once_the_upgrade_has_finished(start, tmp_path):
+    release = programs.last_release()
+    site = start(program=release)
+    site.create("orders", "24h")
+    site.stop_for(10 * DAY, release)
+    site.run("backup", "create", tmp_path / "backups")
+    site.stop_for(3 * DAY)
+
+    restore = ("backup", "restore", tmp_path / "backups", "--stream=orders")
+    notes = site.commands.run(*restore, "--as=early").stderr.decode()
+    [hours] = re.findall(r"any records of orders .* `anabranch upgrade finish`, or with --min-retention (\d+)", notes)
+    site.run(*restore, "--as=longer", "--min-retention", hours)
+    site.stop_for(0, release)
+    site.stop_for(0)
+
+    site.run("upgrade", "finish")
+    site.run(*restore, "--as=late")
+    site.run_for(23 * HOUR)
+    assert [site.read(stream) for stream in ("early", "longer", "late")] == [[], [b"old"], [b"old"]]
+    site.run_for(2 * HOUR)
+    assert site.read("longer") == site.read("late") == []
 
 
 def failovers_restarts_and_a_split_lose_no_running_time(start):

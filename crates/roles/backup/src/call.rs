@@ -4,7 +4,7 @@
 
 use anabranch_cluster::{ReadablePage, TierRead};
 use anabranch_queue::QueueKey;
-use anabranch_types::{Counter, ShardId, StreamUid};
+use anabranch_types::{Counter, ShardId, StreamUid, Timestamp};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -85,6 +85,10 @@ pub(crate) enum Call {
     ReserveTier,
     /// The reply is a `BTreeSet<u128>`: the other clusters whose folders this one reads. It is empty for a drill.
     ListLenders,
+    /// As [`anabranch_cluster::BackupCall::ExportAges`], without the streams of a group that does not respond.
+    ExportAges,
+    /// As [`anabranch_cluster::BackupCall::PauseExpiry`]. `FinishRestore` ends the pause.
+    PauseExpiry(StreamUid, Timestamp),
 }
 
 /// Chooses among the replicas' pages from one counter: the first with chunks, or else the shortest gap.

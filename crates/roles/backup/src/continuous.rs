@@ -6,12 +6,12 @@
 
 mod succession;
 
-use crate::create::{CreateOptions, Created};
+use crate::create::{CreateOptions, Created, Start};
 use crate::error::BackupError;
 use crate::inventory::Inventory;
 use crate::job::Job;
 use crate::lock::Lock;
-use crate::manifest::{Records, Streams, uploader_of};
+use crate::manifest::{Manifest, Records, Streams, uploader_of};
 use crate::node::Node;
 use crate::outage::Exports;
 use crate::prune::{Garbage, is_pinned};
@@ -171,8 +171,12 @@ impl Job<'_> {
         let now = self.env.clock.monotonic();
         let exports = Exports::new(self, node, Duration::ZERO);
         let start = self.start(&exports, lock).await?;
+        let is_last = match &previous {
+            Some(previous) => self.is_last(&previous.backup.manifest, &start).await?,
+            None => false,
+        };
         let is_interleaved =
-            previous.as_ref().is_some_and(|previous| start.ids.last() > Some(&previous.backup.manifest.id));
+            !is_last && previous.as_ref().is_some_and(|previous| start.ids.last() > Some(&previous.backup.manifest.id));
         series.interleaved = if is_interleaved { series.interleaved + 1 } else { 0 };
         if series.interleaved == INTERLEAVED_MAX {
             let location = &self.repository.location;
@@ -181,8 +185,7 @@ impl Job<'_> {
         // Another command may have added or deleted backups, and the endpoint may lead to another cluster.
         let mut previous = previous.filter(|previous| {
             let manifest = &previous.backup.manifest;
-            start.ids.last() == Some(&manifest.id)
-                && (manifest.cluster, manifest.generation) == (start.cluster.id, start.cluster.generation)
+            is_last && (manifest.cluster, manifest.generation) == (start.cluster.id, start.cluster.generation)
         });
         let has_pinned = previous.is_none() && self.pin_before_recovery(&start, options.take_over).await?;
         let is_hourly = previous.is_none() || now >= series.prune_at;
@@ -231,6 +234,16 @@ impl Job<'_> {
         }
         merges.settled.get_mut().retain(|uid, _| backup.manifest.streams.contains_key(uid));
         Ok((created, Previous { backup, merges, kept: succession.kept, garbage }))
+    }
+
+    /// Whether `manifest` is still the newest backup of its cluster. A rival's backups share no object with it, so the
+    /// series continues past them, unless that cluster has taken the location over.
+    async fn is_last(&self, manifest: &Manifest, start: &Start) -> Result<bool, BackupError> {
+        let is_newest = start.ids.last() == Some(&manifest.id);
+        if is_newest || start.cluster.id != manifest.cluster {
+            return Ok(is_newest);
+        }
+        Ok(self.admit(&start.cluster, &start.ids, false).await?.own.is_some_and(|own| own.id == manifest.id))
     }
 }
 

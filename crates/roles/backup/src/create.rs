@@ -3,6 +3,7 @@
 
 use crate::call::{Call, ClusterInfo};
 use crate::error::BackupError;
+use crate::expiring::ages;
 use crate::inventory::Inventory;
 use crate::job::Job;
 use crate::lock::Lock;
@@ -10,11 +11,10 @@ use crate::manifest::{Manifest, State, Streams, Summary, id_at, stream_of, time_
 use crate::node::Node;
 use crate::outage::{Exports, available};
 use crate::prune::{Keep, pin_name};
-use crate::repository::{CORRUPT, MANIFESTS, OBJECTS, OWNER, UNFINISHED};
+use crate::repository::{CORRUPT, MANIFESTS, OBJECTS, UNFINISHED};
 use crate::salvage::{Origin, checkpoints};
 use crate::upload::Upload;
 use crate::verify::CorruptObjects;
-use anabranch_cluster::pack;
 use anabranch_coordination::Snapshot;
 use anabranch_types::{Counter, Monotonic, Timestamp};
 use bytes::Bytes;
@@ -107,13 +107,13 @@ impl Job<'_> {
     /// Keeps the cluster's previous backup if a recovery has followed it, and returns whether one has. Unlike a restore,
     /// a recovery does not record its generation here. Call it before [`Job::admitted`], which does.
     ///
-    /// A take-over by an earlier generation counts as a recovery.
+    /// A take-over by an earlier generation counts as a recovery. A cluster that is rejected pins nothing.
     pub(crate) async fn pin_before_recovery(&self, start: &Start, take_over: bool) -> Result<bool, BackupError> {
         let cluster = &start.cluster;
         if cluster.generation == 0 && !take_over {
             return Ok(false);
         }
-        let Some(previous) = self.admit(cluster, &start.ids, true).await? else { return Ok(false) };
+        let Some(previous) = self.admit(cluster, &start.ids, take_over).await?.own else { return Ok(false) };
         if take_over && previous.generation > cluster.generation {
             self.warn(format!("backup {} has a later recovery generation, and is kept for seven days", previous.id));
             return self.repository.touch(&pin_name(&previous.id, previous.cluster)).await.map(|()| true);
@@ -171,10 +171,13 @@ impl Job<'_> {
         take_over: bool,
     ) -> Result<(Option<Manifest>, Streams), BackupError> {
         let cluster = &start.cluster;
-        let own = self.admit(cluster, &start.ids, take_over).await?;
+        let newest = self.admit(cluster, &start.ids, take_over).await?;
         if take_over {
-            self.repository.write(OWNER.to_owned(), pack(&cluster.id, &[])).await?;
+            self.take_over(cluster.id).await?;
+        } else {
+            self.warn_of_rival(cluster, &start.ids, &newest).await?;
         }
+        let own = newest.own;
 
         if cluster.generation == Counter::GENERATION_MAX {
             self.warn(
@@ -255,7 +258,12 @@ impl Upload<'_> {
     /// Uploads all objects of the backup, and returns its manifest.
     pub(crate) async fn all(&mut self, exports: &Exports<'_>) -> Result<Manifest, BackupError> {
         let Start { created, coordination, outdated_tables, accounts, .. } = self.start;
+        let ages = ages(exports.node).await?;
         let images = self.all_streams().await?;
+        for (uid, records) in &mut self.streams {
+            // The time of an earlier backup only keeps the restored records longer.
+            records.aged_to = ages.get(uid).copied().or(records.aged_to);
+        }
         let mut coordination = coordination.clone();
         if exports.has_stalled_reshard.get() {
             let streams = images.iter().map(|(uid, image)| Ok((*uid, stream_of(*uid, image)?)));

@@ -42,7 +42,7 @@ impl Job<'_> {
 
     /// Keeps the cluster's previous backup, which may have the only copy of records that the cluster has lost.
     async fn pin_lost_records(&self, start: &Start) -> Result<(), BackupError> {
-        let Some(Manifest { id, cluster, .. }) = self.admit(&start.cluster, &start.ids, true).await? else {
+        let Some(Manifest { id, cluster, .. }) = self.newest(start.cluster.id, &start.ids).await?.own else {
             return Ok(());
         };
         self.warn(format!("backup {id} may have records that the cluster has lost, and is kept for seven days"));

@@ -1,70 +1,68 @@
-//! Names the records that a restore lets expire, although the source still served them.
-//!
-//! A backup holds no running time, so restored records expire by their timestamps alone.
+//! Keeps the time from a backup to its restore from ageing the records (docs/internals/adr/0033-running-time.md).
 
+use crate::call::Call;
 use crate::error::BackupError;
 use crate::job::Job;
-use crate::manifest::{Manifest, State, stream_of};
+use crate::manifest::{Manifest, Records, State, stream_of};
+use crate::node::Node;
 use crate::restore::RestoreOptions;
-use anabranch_types::Timestamp;
+use anabranch_catalog::{RESTORE_GAP_LEVEL, Stream};
 use anabranch_types::limits::{RETENTION_DEFAULT, RETENTION_MAX};
-use std::collections::BTreeSet;
+use anabranch_types::{StreamUid, Timestamp};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 const HOUR_SECONDS: u64 = 3_600;
 
-/// Whether no `--min-retention` keeps a record that `retention` lets expire. None arrived after `newest`.
-pub(crate) fn is_too_old(newest: Timestamp, retention: Duration, now: Timestamp) -> bool {
-    retention >= RETENTION_MAX || newest < now.minus(RETENTION_MAX)
+/// The time to which the records of each stream have aged. A node of version 0.7.0 reports none.
+pub(crate) async fn ages(node: &dyn Node) -> Result<BTreeMap<StreamUid, Timestamp>, BackupError> {
+    match node.query(Call::ExportAges, &[]).await {
+        Err(BackupError::UnknownCall(_)) => Ok(BTreeMap::new()),
+        reply => Ok(reply?.0),
+    }
 }
 
-/// The advice for records that have expired in a restore.
-pub(crate) fn remedy(is_too_old: bool) -> &'static str {
-    if is_too_old {
-        "no retention period keeps records that are older than a year"
-    } else {
-        "to keep them, delete the stream and restore it with --stream and --min-retention"
+impl Records {
+    /// The time from which the records age again after a restore of the backup that began at `created`.
+    pub fn age_from(&self, stream: &Stream, created: Timestamp) -> Timestamp {
+        self.aged_to.unwrap_or_else(|| {
+            // A shard that served records beyond their retention had a delay, which its horizon bounds.
+            let horizons = self.shards.values().map(|position| position.visible_from);
+            let delayed = horizons.filter(|horizon| stream.created.max(*horizon).plus(stream.retention) < created);
+            delayed.map(|horizon| horizon.plus(stream.retention)).fold(created, Timestamp::min)
+        })
     }
 }
 
 impl Job<'_> {
-    /// Returns the streams whose expiring records are [too old](is_too_old).
+    /// Names the records that expire at once in a cluster below [`RESTORE_GAP_LEVEL`].
     pub(crate) fn announce_expiry(
         &self,
         manifest: &Manifest,
         state: &State,
         options: &RestoreOptions,
-    ) -> Result<BTreeSet<String>, BackupError> {
+    ) -> Result<(), BackupError> {
         let now = self.env.clock.wall();
         let original = options.new_name.as_ref().and(options.streams.first());
-        let mut too_old = BTreeSet::new();
         for (uid, image) in &state.streams {
             let map = stream_of(*uid, image)?;
-            let retention = map.stream.retention.max(options.retention_min);
-            let horizon = now.minus(retention);
+            let horizon = now.minus(map.stream.retention.max(options.retention_min));
             // The manifest has no shard's first arrival, so this is a lower bound.
             let positions = manifest.streams.get(uid).into_iter().flat_map(|records| records.shards.values());
-            let starts =
-                positions.clone().map(|position| position.visible_from.max(map.stream.created).min(position.arrival));
+            let starts = positions.map(|position| position.visible_from.max(map.stream.created).min(position.arrival));
             let Some(oldest) = starts.min().filter(|oldest| *oldest < horizon) else { continue };
-            let newest = positions.map(|position| position.arrival).fold(oldest, Timestamp::max).min(horizon);
 
             let needed = Duration::from_millis(now.millis_since(oldest)) + RETENTION_DEFAULT;
-            let advice = if is_too_old(newest, retention, now) {
-                too_old.insert(map.stream.name.to_string());
-                remedy(true).to_owned()
-            } else {
-                let effect = if needed > RETENTION_MAX { "those of the last year" } else { "them for another day" };
-                let hours = needed.min(RETENTION_MAX).as_secs().div_ceil(HOUR_SECONDS);
-                format!("a restore with --min-retention {hours} keeps {effect}")
-            };
-            (self.report)(&format!(
-                "any records of {} that arrived from {} to {} expire in this restore: {advice}",
+            let hours = needed.as_secs().div_ceil(HOUR_SECONDS);
+            let alternative =
+                if needed > RETENTION_MAX { String::new() } else { format!(", or with --min-retention {hours}") };
+            self.warn(format!(
+                "any records of {} that arrived before {} expire in this restore, because the cluster is below feature \
+                 level {RESTORE_GAP_LEVEL}. To keep them, restore the stream after `anabranch upgrade finish`{alternative}",
                 original.map_or(map.stream.name.as_str(), String::as_str),
-                oldest.to_rfc3339(),
-                newest.to_rfc3339(),
+                horizon.to_rfc3339(),
             ));
         }
-        Ok(too_old)
+        Ok(())
     }
 }

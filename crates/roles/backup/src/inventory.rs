@@ -18,6 +18,7 @@ pub(crate) type Owners = BTreeMap<String, Option<Backup>>;
 #[derive(Clone, Copy)]
 pub(crate) struct Backup {
     pub cluster: u128,
+    pub generation: u8,
     pub created: Timestamp,
     /// As far as `backup verify` has found.
     pub is_corrupt: bool,
@@ -62,6 +63,7 @@ impl Inventory {
         }
         Backup {
             cluster: manifest.cluster,
+            generation: manifest.generation,
             created: manifest.created,
             is_corrupt: manifest.objects().any(|object| self.corrupt.contains(&object.name)),
             has_gaps: !manifest.is_complete(),

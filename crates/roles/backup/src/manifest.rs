@@ -100,6 +100,10 @@ pub(crate) struct Records {
     /// of those or a salvage has written the records.
     #[serde(skip)]
     pub history: Option<History>,
+    /// The time to which the cluster had aged the records. It is earlier than the backup after a shutdown or a restore.
+    /// Stored after the histories, where builds before 0.8.0 ignore it.
+    #[serde(skip)]
+    pub aged_to: Option<Timestamp>,
 }
 
 /// A gap: the chunks of a shard that end in `from..until`, which no replica could read.
@@ -173,6 +177,9 @@ pub struct Summary {
     /// `None` if the backup is self-contained.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tier: Option<TierReferences>,
+    /// Whether `backup salvage` has created it. Its records then end before its time. Only listings and restores set it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub salvaged: bool,
 }
 
 impl Manifest {
@@ -210,6 +217,7 @@ impl Manifest {
             missing: self.streams.values().flat_map(|records| &records.unread).map(Unread::describe).collect(),
             problems: self.problems.clone(),
             tier: TierReferences::of(self.references()),
+            salvaged: false,
         }
     }
 }

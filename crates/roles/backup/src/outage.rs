@@ -73,7 +73,9 @@ pub(crate) fn available<T>(result: Result<T, BackupError>) -> Result<Option<T>, 
 impl Job<'_> {
     /// The state of the cluster's previous backup and the time of its tables. Empty if there is no readable one.
     pub(crate) async fn previous_state(&self, start: &Start) -> Result<(State, Timestamp), BackupError> {
-        let Some(manifest) = self.admit(&start.cluster, &start.ids, true).await? else { return Ok(Default::default()) };
+        let Some(manifest) = self.newest(start.cluster.id, &start.ids).await?.own else {
+            return Ok(Default::default());
+        };
         let Ok(body) = survivable(self.repository.read(&manifest.state).await)? else { return Ok(Default::default()) };
         let (state, origin) = State::decode(&body, manifest.created).map_err(unreadable)?;
         Ok((state, origin.coordination))

@@ -2,18 +2,19 @@
 
 use crate::error::{BackupError, Fault, failed, survivable};
 use crate::manifest::{Claim, Manifest, ObjectRef, State, Streams, Summary, Unread, is_id};
+use crate::ownership::Owner;
 use crate::salvage::Origin;
 use anabranch_cluster::{pack, unpack};
 use anabranch_s3::{Clients, Location, LocationError, S3Options};
 use anabranch_types::{StreamUid, Timestamp};
 use bytes::Bytes;
 use futures::TryStreamExt;
-use futures::future::LocalBoxFuture;
+use futures::future::{LocalBoxFuture, try_join_all};
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, PutOptions, PutPayload};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// One manifest per backup, named by its id.
@@ -26,7 +27,7 @@ const GENERATIONS: &str = "generations";
 pub(crate) const UNFINISHED: &str = "unfinished-backup";
 /// The objects that `backup verify` has found corrupt.
 pub(crate) const CORRUPT: &str = "corrupt-objects";
-/// The cluster that has last passed `--take-over`.
+/// The cluster that has last passed `--take-over`, and the clusters that it has replaced.
 pub(crate) const OWNER: &str = "owner";
 /// Starts the name of the list of the segments that an unfinished restore has skipped.
 pub(crate) const SKIPPED: &str = "skipped-";
@@ -81,11 +82,21 @@ impl Repository {
                 match self.manifest(&id).await {
                     // It was pruned after the listing.
                     Err(BackupError::Object { fault: Fault::Missing, .. }) => {}
-                    manifest => summaries.push(manifest.map(|manifest| manifest.summary())),
+                    Err(error) => summaries.push(Err(error)),
+                    Ok(manifest) => summaries
+                        .push(Ok(Summary { salvaged: self.is_salvage(&manifest).await?, ..manifest.summary() })),
                 }
             }
             Ok(summaries)
         })
+    }
+
+    /// Only the state has the answer, and it can be large. A salvage stores no histories, which rules out most backups.
+    async fn is_salvage(&self, manifest: &Manifest) -> Result<bool, BackupError> {
+        if !manifest.streams.is_empty() && manifest.streams.values().all(|records| records.history.is_some()) {
+            return Ok(false);
+        }
+        Ok(survivable(self.state_and_origin(manifest).await)?.is_ok_and(|(_, origin)| origin.is_salvage()))
     }
 
     /// The ids of the backups, oldest first.
@@ -118,7 +129,7 @@ impl Repository {
             .await
     }
 
-    /// Writes a value that holds `streams`, and then their gaps, `problems`, references and histories.
+    /// Writes a value that holds `streams`, and then their gaps, `problems`, references, histories and ages.
     pub(crate) async fn write_with_gaps(
         &self,
         name: String,
@@ -132,7 +143,8 @@ impl Repository {
         let references: BTreeMap<_, _> = references.filter(|(_, shards)| !shards.is_empty()).collect();
         let histories = streams.iter().filter_map(|(uid, records)| Some((uid, records.history.as_ref()?)));
         let histories: BTreeMap<_, _> = histories.collect();
-        // A restore needs no history, so the histories raise no version.
+        let ages: BTreeMap<_, _> = streams.iter().filter_map(|(uid, records)| Some((uid, records.aged_to?))).collect();
+        // A restore can do without the histories and the ages, so they raise no version.
         let version = if !references.is_empty() {
             VERSION_WITH_REFERENCES
         } else if gaps.is_empty() && problems.is_empty() {
@@ -140,12 +152,12 @@ impl Repository {
         } else {
             VERSION_WITH_GAPS
         };
-        let rest = pack(&(gaps, problems, references, histories), &[]);
+        let rest = pack(&(gaps, problems, references, histories, ages), &[]);
         self.write_as(version, name, pack(value, &rest)).await.map(drop)
     }
 
-    /// Reads a value, and the parts that later versions append to it: gaps and problems, references to the tier, and
-    /// histories. Returns the problems, and adds the rest to the value's `streams`.
+    /// Reads a value, and the parts that later versions append to it: gaps and problems, references to the tier,
+    /// histories and ages. Returns the problems, and adds the rest to the value's `streams`.
     async fn read_with_gaps<T: DeserializeOwned>(
         &self,
         name: &str,
@@ -172,10 +184,18 @@ impl Repository {
         for (uid, references) in references {
             streams(&mut value).entry(uid).or_default().tier = references;
         }
+        if rest.is_empty() {
+            return Ok((value, problems));
+        }
 
+        let (histories, rest) =
+            unpack::<BTreeMap<StreamUid, _>>(&rest).map_err(|_| self.corrupt(name, "it cannot be decoded"))?;
+        for (uid, history) in histories {
+            streams(&mut value).entry(uid).or_default().history = Some(history);
+        }
         if !rest.is_empty() {
-            for (uid, history) in self.decode::<BTreeMap<StreamUid, _>>(name, &rest)? {
-                streams(&mut value).entry(uid).or_default().history = Some(history);
+            for (uid, aged_to) in self.decode::<BTreeMap<StreamUid, _>>(name, &rest)? {
+                streams(&mut value).entry(uid).or_default().aged_to = Some(aged_to);
             }
         }
         Ok((value, problems))
@@ -215,9 +235,27 @@ impl Repository {
         })
     }
 
-    pub(crate) async fn highest_generation(&self) -> Result<u8, BackupError> {
+    /// The generations that are recorded.
+    async fn generations(&self) -> Result<BTreeSet<u8>, BackupError> {
         let names = self.sizes(GENERATIONS).await?;
-        Ok(names.keys().filter_map(|name| name.rsplit('/').next()?.parse().ok()).max().unwrap_or(0))
+        Ok(names.keys().filter_map(|name| name.rsplit('/').next()?.parse().ok()).collect())
+    }
+
+    pub(crate) async fn highest_generation(&self) -> Result<u8, BackupError> {
+        Ok(self.generations().await?.pop_last().unwrap_or(0))
+    }
+
+    /// The readable records of the generations, oldest first.
+    pub(crate) async fn claims(&self) -> Result<Vec<Claim>, BackupError> {
+        let reads = self.generations().await?.into_iter().map(|generation| self.generation(generation));
+        Ok(try_join_all(reads).await?.into_iter().flatten().flatten().collect())
+    }
+
+    /// `None` if no cluster has passed `--take-over`, or if its record is unreadable.
+    pub(crate) async fn owner(&self) -> Result<Option<Owner>, BackupError> {
+        let Ok((_, _, body)) = survivable(self.read_any(OWNER, VERSION).await)? else { return Ok(None) };
+        let Ok((cluster, rest)) = unpack::<u128>(&body) else { return Ok(None) };
+        Ok(Some(Owner { cluster, replaced: self.decode(OWNER, &rest).ok() }))
     }
 
     /// The objects that are in no folder.

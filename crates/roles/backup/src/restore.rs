@@ -9,7 +9,7 @@
 //! 2. Check the backup and the cluster, and choose a recovery generation above all earlier ones. New records carry it,
 //!    so their numbers are above those of every record that was lost.
 //! 3. Record the restore in the catalog. From now on, clients cannot see what it creates.
-//! 4. Create the streams, with all their shards open.
+//! 4. Create the streams, with all their shards open. Their records do not age until step 7.
 //! 5. Import the *references*: older records for which the backup only names objects in the tier. The shards *borrow*
 //!    those objects, which means that they read them in place. A stream that is renamed, or chosen from another
 //!    cluster, gets a copy of their records instead. Then import the tables and consumer groups.
@@ -30,7 +30,6 @@ pub use target::{Cancelled, cancel_restore};
 
 use crate::call::Call;
 use crate::error::{BackupError, failed, survivable, unreadable};
-use crate::expiring;
 use crate::gap::Gap;
 use crate::import::{Import, Imported, Imports, Skipped};
 use crate::job::{Job, mebibytes};
@@ -40,9 +39,9 @@ use crate::prune::pin_name;
 use crate::references::{ReferenceImport, TierReader};
 use crate::repository::{PIN, SKIPPED};
 use crate::salvage::Origin;
-use anabranch_catalog::RESTORE_REMEDY;
+use anabranch_catalog::{RESTORE_GAP_LEVEL, RESTORE_REMEDY};
 use anabranch_coordination::encode;
-use anabranch_types::{StreamName, StreamUid};
+use anabranch_types::{StreamName, StreamUid, Timestamp};
 use futures::future::LocalBoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use serde::Serialize;
@@ -87,7 +86,8 @@ pub struct Restored {
     pub generation: u8,
     /// The master keys that every gateway needs for the encrypted records.
     pub master_keys: BTreeSet<String>,
-    /// The streams whose records are all older than their retention period, and so expire at once.
+    /// The streams whose records are all older than their retention period, and so expire at once. That happens only
+    /// below feature level 30.
     pub expired_streams: Vec<String>,
     /// How many records of each stream expire at once. Streams with none are left out.
     pub expired_records: BTreeMap<String, u64>,
@@ -100,19 +100,6 @@ pub struct Restored {
     /// In RFC 3339. From then on, another cluster may delete objects that this one reads.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub borrowed_until: Option<String>,
-    /// The streams whose expiring records are older than the longest retention period.
-    #[serde(skip)]
-    too_old_streams: BTreeSet<String>,
-    /// Whether `backup salvage` has made the backup. Its records then end before its time.
-    #[serde(skip)]
-    pub is_salvage: bool,
-}
-
-impl Restored {
-    /// The advice for a stream of `expired_records`.
-    pub fn expiry_remedy(&self, stream: &str) -> &'static str {
-        expiring::remedy(self.too_old_streams.contains(stream))
-    }
 }
 
 /// A backup that has passed the checks, reduced to what the options select.
@@ -268,7 +255,7 @@ impl Job<'_> {
         }
 
         let restored = Restored {
-            backup: manifest.summary(),
+            backup: Summary { salvaged: origin.is_salvage(), ..manifest.summary() },
             generation,
             master_keys,
             expired_streams: Vec::new(),
@@ -277,8 +264,6 @@ impl Job<'_> {
             gaps: Vec::new(),
             copied_from_tier: false,
             borrowed_until: None,
-            too_old_streams: BTreeSet::new(),
-            is_salvage: origin.is_salvage(),
         };
         Ok(Prepared { manifest, state, restored })
     }
@@ -334,8 +319,14 @@ impl Job<'_> {
         // All further calls name this restore, so that they fail once another command has cancelled it.
         let during = During { node, generation: restored.generation };
         let node: &dyn Node = if target.can_restore_streams { &during } else { node };
-        restored.too_old_streams = self.announce_expiry(&manifest, &state, options)?;
+        let is_paused = target.level >= RESTORE_GAP_LEVEL;
+        if !is_paused {
+            self.announce_expiry(&manifest, &state, options)?;
+        }
         let uids = self.add_streams(node, target, &state, options.retention_min).await?;
+        if is_paused {
+            pause_expiry(node, &manifest, &state, &uids).await?;
+        }
 
         // A shard accepts records only in order, and those in the tier are its oldest.
         let cluster = target.cluster.id;
@@ -346,10 +337,14 @@ impl Job<'_> {
         // The rows of consumer groups and channels name their stream by its uid in the backup.
         state.coordination.move_groups(&uids, restored.generation).map_err(unreadable)?;
         restored.backup.consumer_groups = state.coordination.groups;
+        // A cancellation removes the tables up to the backup's start, which precedes their snapshot.
+        state.coordination.date_tables_until(manifest.created);
         self.import_coordination(node, &state.coordination.rows).await?;
 
         let shared = Imports::new(self, options.allow_gaps.then_some(skipped));
-        for stream in self.import_streams(node, &manifest, &state, &uids, &shared, options.retention_min).await? {
+        let now = || if is_paused { Timestamp::EPOCH } else { self.env.clock.wall() };
+        let horizon = |retention: Duration| now().minus(retention.max(options.retention_min));
+        for stream in self.import_streams(node, &manifest, &state, &uids, &shared, &horizon).await? {
             let ImportedStream { name, imported, has_expired } = stream;
             restored.expired_streams.extend(has_expired.then(|| name.clone()));
             restored.expired_records.extend((imported.expiring > 0).then_some((name, imported.expiring)));
@@ -361,6 +356,7 @@ impl Job<'_> {
     }
 
     /// Imports the records and queues of several streams at once. Returns the results in the backup's order.
+    /// `horizon_of` has the arrival before which records with a retention expire at once.
     async fn import_streams(
         &self,
         node: &dyn Node,
@@ -368,7 +364,7 @@ impl Job<'_> {
         state: &State,
         uids: &BTreeMap<StreamUid, StreamUid>,
         shared: &Imports<'_>,
-        retention_min: Duration,
+        horizon_of: &dyn Fn(Duration) -> Timestamp,
     ) -> Result<Vec<ImportedStream>, BackupError> {
         let total: u64 = manifest.segments().map(|segment| segment.object.bytes).sum();
         let done = Cell::new(0);
@@ -381,7 +377,7 @@ impl Job<'_> {
             let records = manifest.streams.get(source).ok_or_else(|| unreadable("the manifest lacks a stream"))?;
             let stream = stream_of(*source, image)?;
             let uid = uids[source];
-            let horizon = self.env.clock.wall().minus(stream.stream.retention.max(retention_min));
+            let horizon = horizon_of(stream.stream.retention);
 
             let import = Import { job: self, node, stream: &stream, uid, records, horizon, shared };
             let imported = import.run(&progress).await?;
@@ -447,6 +443,21 @@ impl Job<'_> {
         }
         Ok(())
     }
+}
+
+/// `uids` has the uid in the cluster for each uid in the backup.
+async fn pause_expiry(
+    node: &dyn Node,
+    manifest: &Manifest,
+    state: &State,
+    uids: &BTreeMap<StreamUid, StreamUid>,
+) -> Result<(), BackupError> {
+    let pauses = state.streams.iter().map(|(source, image)| async move {
+        let records = manifest.streams.get(source).ok_or_else(|| unreadable("the manifest lacks a stream"))?;
+        let aged_to = records.age_from(&stream_of(*source, image)?.stream, manifest.created);
+        node.run(Call::PauseExpiry(uids[source], aged_to), &[]).await
+    });
+    futures::stream::iter(pauses).buffer_unordered(STREAMS_AT_ONCE).try_collect().await
 }
 
 /// Records the restore in the catalog. Returns its generation, which differs from `generation` if an identical command

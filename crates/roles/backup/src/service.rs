@@ -1,6 +1,7 @@
 //! Serves the calls of the backup commands on a node, through the leaders of the groups concerned.
 
 mod empty_streams;
+mod expiry;
 mod export;
 mod last_backup;
 mod restore;
@@ -77,7 +78,9 @@ impl BackupService {
             call = unpack::<Call>(&payload).ok()?.0;
         }
         match call {
-            Call::ExportChunks(..)
+            Call::ExportAges
+            | Call::PauseExpiry(..)
+            | Call::ExportChunks(..)
             | Call::ExportCoordination { .. }
             | Call::ExportQueue(..)
             | Call::ExportReadable(..)
@@ -110,6 +113,7 @@ impl BackupService {
             Call::ExportReadable(uid, shard, from) => self.export_readable(uid, shard, from).await,
             Call::ExportQueue(key, shard) => self.export_queue(key, shard).await,
             Call::ExportTier(uid, shard) => self.export_tier(uid, shard).await,
+            Call::ExportAges => self.export_ages().await,
             Call::ListLenders => self.list_lenders().await,
             Call::ReserveTier => self.call_any_leader(BackupCall::ReserveTier, &[]).await,
             Call::AdoptTier => self.adopt_tier().await,

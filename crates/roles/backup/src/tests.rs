@@ -197,6 +197,7 @@ impl crate::Node for Cluster {
                 | Call::UnlessDown
                 | Call::ReserveStream { .. }
                 | Call::ListLenders
+                | Call::ExportAges
         ) {
             return Box::pin(std::future::ready(Err(BackupError::UnknownCall("malformed or too new".to_owned()))));
         }

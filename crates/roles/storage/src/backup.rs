@@ -12,10 +12,11 @@ use crate::tier::{Lookup, references};
 use anabranch_catalog::COMPRESSION_LEVEL;
 use anabranch_cluster::{BackupCall, ChunkPage, NodeError, ReadablePage, ShardKey, pack, unpack};
 use anabranch_runtime::blocking;
-use anabranch_shard::{ImportChunks, Outcome, PrepareImport, Rejection, StoredChunk};
+use anabranch_shard::{ImportChunks, Outcome, PauseExpiry, PrepareImport, Rejection, ResumeExpiry, StoredChunk};
 use anabranch_types::{Counter, ShardId, StreamUid, Timestamp};
 use bytes::Bytes;
 use export::Export;
+use std::collections::BTreeMap;
 
 /// The size of an exported page, unless it holds a single larger chunk. A restore imports a page as one log entry.
 pub(crate) const PAGE_BYTES: usize = 2 << 20;
@@ -80,7 +81,25 @@ pub(crate) async fn serve(host: &HostedGroup, message: &Bytes) -> Result<Bytes, 
         BackupCall::ReadTier(shard, read) => references::read(host.for_tier(), shard, read, &payload).await,
         BackupCall::ReserveTier => references::reserve(host.for_tier()).await,
         BackupCall::AdoptTier => references::adopt(host.for_tier()).await,
+        BackupCall::ExportAges => Ok(export_ages(host)),
+        BackupCall::PauseExpiry(stream, aged_to) => {
+            propose(host, PauseExpiry { stream, aged_to, now: host.env().now() }.encode()).await.map(|()| Bytes::new())
+        }
+        BackupCall::ResumeExpiry => {
+            if let Err(error) = crate::expiry::catch_up(host).await {
+                tracing::debug!(group = %host.id(), %error, "no tick precedes the end of the restore");
+            }
+            propose(host, ResumeExpiry { now: host.env().now() }.encode()).await.map(|()| Bytes::new())
+        }
     }
+}
+
+/// A stale state has aged less, which only keeps restored records longer.
+fn export_ages(replica: &LocalReplica) -> Bytes {
+    let shared = replica.shared();
+    let state = shared.state.read();
+    let ages = state.streams().filter_map(|stream| Some((stream.uid, state.aged_to(stream.uid)?)));
+    pack(&ages.collect::<BTreeMap<_, _>>(), &[])
 }
 
 /// `None` if the page at `from` is local.

@@ -162,3 +162,5 @@ pub const PEER_ENCRYPTION_LEVEL: u16 = 30;
 pub const EXPLICIT_OPERATORS_LEVEL: u16 = 30;
 /// Two nodes keep two copies.
 pub const PAIRS_LEVEL: u16 = 30;
+/// The time from a backup to the end of its restore does not count towards the retention.
+pub const RESTORE_GAP_LEVEL: u16 = 30;

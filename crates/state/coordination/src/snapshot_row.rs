@@ -1,10 +1,10 @@
 //! Decodes the rows of a [`Snapshot`].
 
-use crate::message::{Snapshot, decode};
+use crate::message::{Snapshot, decode, encode};
 use crate::state::{LEASES, TABLES};
 use anabranch_lease::{Group, GroupKey, Lease, RowKey};
 use anabranch_table::{Item, kcl, table_of_definition, table_of_item};
-use anabranch_types::{SequenceNumber, ShardId};
+use anabranch_types::{SequenceNumber, ShardId, Timestamp};
 use std::collections::BTreeSet;
 
 /// Tells a table or a consumer group from a later one of the same name.
@@ -17,6 +17,18 @@ pub enum Identity {
 impl Snapshot {
     pub fn identities(&self) -> BTreeSet<Identity> {
         self.rows.iter().filter_map(|(key, value)| Identity::of_row(key, value)).collect()
+    }
+
+    /// Gives the tables that were created after `time` that creation time instead.
+    pub fn date_tables_until(&mut self, time: Timestamp) {
+        for (key, value) in &mut self.rows {
+            if let Some((_, created_millis)) = key.strip_prefix(TABLES).and_then(|key| table_of_definition(key, value))
+                && created_millis > time.as_millis()
+            {
+                // A definition starts with that time.
+                *value = [&encode(&time.as_millis())[..], &value[encode(&created_millis).len()..]].concat();
+            }
+        }
     }
 }
 

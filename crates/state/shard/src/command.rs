@@ -12,6 +12,7 @@ pub(crate) mod import;
 pub(crate) mod index_bucket;
 pub(crate) mod init;
 pub(crate) mod outcome;
+pub(crate) mod pause_expiry;
 pub(crate) mod put;
 pub(crate) mod put_builder;
 pub(crate) mod put_chunks;
@@ -31,6 +32,7 @@ use self::forget_shards::ForgetShards;
 use self::import::{ImportChunks, PrepareImport};
 use self::index_bucket::IndexBucket;
 use self::init::Init;
+use self::pause_expiry::{PauseExpiry, ResumeExpiry};
 use self::put::Put;
 use self::running_tick::RunningTick;
 use self::seal::Seal;
@@ -57,7 +59,9 @@ pub(crate) const SPLIT: u8 = 12;
 pub(crate) const TRIM: u8 = 13;
 pub(crate) const TIER: u8 = 14;
 pub(crate) const FORGET_SHARDS: u8 = 15;
-const KIND_MAX: u8 = FORGET_SHARDS;
+pub(crate) const PAUSE_EXPIRY: u8 = 16;
+pub(crate) const RESUME_EXPIRY: u8 = 17;
+const KIND_MAX: u8 = RESUME_EXPIRY;
 
 /// The base version of every command.
 pub(crate) const VERSION: u8 = 1;
@@ -144,6 +148,9 @@ pub enum Command {
     Tier(Tier),
     /// Removes shards that have left the catalog.
     ForgetShards(ForgetShards),
+    /// Keeps the records of a stream from ageing until its restore ends.
+    PauseExpiry(PauseExpiry),
+    ResumeExpiry(ResumeExpiry),
 }
 
 /// The entry cannot be applied, so the node must stop. Nothing was changed.
@@ -213,6 +220,8 @@ impl Command {
             TRIM => Trim::read(reader).map(Command::Trim),
             TIER => Tier::read(reader).map(Command::Tier),
             FORGET_SHARDS => ForgetShards::read(reader).map(Command::ForgetShards),
+            PAUSE_EXPIRY => PauseExpiry::read(reader).map(Command::PauseExpiry),
+            RESUME_EXPIRY => ResumeExpiry::read(reader).map(Command::ResumeExpiry),
             _ => Err(reader.malformed("command kind")),
         }
     }

@@ -120,6 +120,8 @@ impl GroupState {
             Command::Trim(trim) => trim.apply(self, effects).encode(),
             Command::Tier(tier) => tier.apply(self, effects).encode(),
             Command::ForgetShards(forget) => forget.apply(self, effects).encode(),
+            Command::PauseExpiry(pause) => pause.apply(self, effects).encode(),
+            Command::ResumeExpiry(resume) => resume.apply(self, effects).encode(),
         };
 
         debug_assert!(self.requests.floor >= request_floor, "the request floor never falls (I12)");

@@ -32,6 +32,7 @@ pub use command::import::{ImportChunks, PrepareImport};
 pub use command::index_bucket::IndexBucket;
 pub use command::init::Init;
 pub use command::outcome::{FROZEN_OUTCOME, Outcome, Rejection};
+pub use command::pause_expiry::{PauseExpiry, ResumeExpiry};
 pub use command::put::{PUT_RECORDS_MAX, Put, PutChunk, PutItem, PutRequest};
 pub use command::put_builder::{PutBuilder, PutFull};
 pub use command::put_chunks::{PutChunks, PutRecordRef, RecordInfo};

@@ -1,10 +1,8 @@
 //! Checks which of the referenced objects still exist, and gives them to the shards of a restore.
 
-use super::Reference;
 use super::objects::{Access, Remains, TierReader, missing, unusable};
 use crate::call::Call;
 use crate::error::{BackupError, failed, survivable, unreadable};
-use crate::expiring::{is_too_old, remedy};
 use crate::import::Skipped;
 use crate::job::Job;
 use crate::manifest::{Manifest, MissingRange, Records, State, Unread, stream_of};
@@ -36,6 +34,8 @@ pub(crate) struct Surviving {
     shards: BTreeMap<(StreamUid, ShardId), Remains>,
     /// The records that are gone, although they would not have expired.
     missing: Vec<MissingRange>,
+    /// The streams whose oldest records have expired since the backup, and have left the tier.
+    outlived: BTreeSet<String>,
 }
 
 impl Surviving {
@@ -124,8 +124,11 @@ impl ReferenceImport<'_> {
         if !copies && sources.any(|(cluster, _)| cluster != self.cluster) {
             restored.borrowed_until = restored.backup.tier.as_ref().map(|tier| tier.kept_until.clone());
         }
-        for (source, records) in referring(manifest) {
-            job.warn_of_expiry(&*stream_of(*source, &self.state.streams[source])?, records, options.retention_min);
+        for stream in &surviving.outlived {
+            job.warn(format!(
+                "the oldest records of {stream} are not restored: they have expired since the backup, and the tier has \
+                 deleted them after its grace period"
+            ));
         }
         Ok(())
     }
@@ -167,6 +170,7 @@ impl ReferenceImport<'_> {
             }
         }
         copied.shards = found.shards;
+        copied.outlived = found.outlived;
         copied.check(manifest, options, job.env.clock.wall()).map(|()| copied)
     }
 
@@ -241,15 +245,15 @@ impl Job<'_> {
         let checks = self.each("looking for the objects of shard", shards, |(stream, records, shard)| async move {
             let reference = &records.tier[&shard];
             let now = self.env.clock.wall();
-            let horizon = now.minus(stream.stream.retention.max(retention_min));
             let target = Target {
                 from: counter_after(reference.row.hidden).max(stream.stream.kept_from(shard)),
-                at: records.shards.get(&shard).map_or(horizon, |known| known.visible_from.max(horizon)),
+                at: records.shards.get(&shard).map_or(Timestamp::EPOCH, |known| known.visible_from),
             };
             if has_tier.get()
-                && let Some(remains) = tier.remains(shard, reference, target, now).await?
+                && let Some(mut remains) = tier.remains(shard, reference, target, now).await?
             {
-                return Ok((stream, shard, remains.missing.clone(), Some(remains)));
+                let is_outlived = remains.skip_expired(now.minus(stream.stream.retention.max(retention_min)));
+                return Ok((stream, shard, remains.missing.clone(), Some((remains, is_outlived))));
             }
             has_tier.set(false);
             Ok((stream, shard, missing(&[], target, reference.row.uploaded), None))
@@ -258,7 +262,9 @@ impl Job<'_> {
         let mut surviving = Surviving::default();
         for (stream, shard, missing, remains) in checks.await? {
             surviving.note(&stream, shard, &missing);
-            surviving.shards.extend(remains.map(|remains| ((stream.stream.uid, shard), remains)));
+            let Some((remains, is_outlived)) = remains else { continue };
+            surviving.shards.insert((stream.stream.uid, shard), remains);
+            surviving.outlived.extend(is_outlived.then(|| stream.stream.name.to_string()));
         }
         Ok(surviving)
     }
@@ -272,25 +278,6 @@ impl Job<'_> {
     ) -> Result<Surviving, BackupError> {
         let surviving = self.surviving(tier, backup, options.retention_min).await?;
         surviving.check(backup.0, options, self.env.clock.wall()).map(|()| surviving)
-    }
-
-    fn warn_of_expiry(&self, stream: &StreamMap, records: &Records, retention_min: Duration) {
-        let now = self.env.clock.wall();
-        let retention = stream.stream.retention.max(retention_min);
-        let horizon = now.minus(retention);
-        let is_expiring = |(shard, reference): (&ShardId, &Reference)| {
-            let visible_from = records.shards.get(shard).map_or(horizon, |known| known.visible_from);
-            reference.row.earliest_arrival(stream.stream.kept_from(*shard)).max(visible_from) < horizon
-        };
-        if records.tier.iter().any(is_expiring) {
-            let newest = records.tier.values().map(|reference| reference.last().arrival).max().unwrap_or(now);
-            self.warn(format!(
-                "the records of {} in the tier that arrived before {} expire now: {}",
-                stream.stream.name,
-                horizon.to_rfc3339(),
-                remedy(is_too_old(newest, retention, now))
-            ));
-        }
     }
 
     /// Adds the records that have left the tier at `location` to the gaps of the intact backups.

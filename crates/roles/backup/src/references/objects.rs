@@ -50,6 +50,22 @@ pub(super) struct Remains {
     pub target: Target,
 }
 
+impl Remains {
+    /// Gives up the deleted objects if their records arrived before `horizon`, because their owner was free to expire
+    /// them. Returns whether the backup had any of those records.
+    pub fn skip_expired(&mut self, horizon: Timestamp) -> bool {
+        let Some(last) = self.row.hidden.filter(|last| last.arrival < horizon && self.target.is_reached_by(*last))
+        else {
+            return false;
+        };
+        let from = last.counter.next();
+        self.target.from = from;
+        self.missing.iter_mut().for_each(|range| range.start = range.start.max(from));
+        self.missing.retain(|range| !range.is_empty());
+        true
+    }
+}
+
 /// The readable parts of an object.
 #[derive(Default)]
 pub(super) struct Object {

@@ -6,8 +6,9 @@ use crate::call::LatestRestore;
 use crate::error::{BackupError, failed, survivable};
 use crate::job::Job;
 use crate::manifest::{Manifest, State, stream_of};
+use crate::ownership::Series;
 use anabranch_catalog::{RESTORE_REMEDY, Stream};
-use anabranch_types::{Counter, StreamUid, Timestamp};
+use anabranch_types::{ClusterId, Counter, StreamUid, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The generations that a restore skips, because a lost cluster may have recovered groups since its last backup.
@@ -31,10 +32,45 @@ impl Job<'_> {
 
         let ids = self.repository.ids().await?;
         let id = self.repository.find(&ids, wanted.map(String::as_str))?;
-        if wanted.is_some() || options.streams.is_empty() {
+        if wanted.is_some() {
             return Ok(id.clone());
         }
-        self.newest_with(&ids, &options.streams).await
+        self.check_one_cluster(&options.streams).await?;
+        if options.streams.is_empty() { Ok(id.clone()) } else { self.newest_with(&ids, &options.streams).await }
+    }
+
+    /// Fails if the restore could mean either of two clusters. With `names`, only those count that have such a stream.
+    async fn check_one_cluster(&self, names: &BTreeSet<String>) -> Result<(), BackupError> {
+        let rivals = self.rivals().await?;
+        if rivals.len() < 2 {
+            return Ok(());
+        }
+
+        let mut lines = Vec::new();
+        for Series { cluster, ids, .. } in &rivals {
+            let id = if names.is_empty() {
+                ids.last()
+            } else {
+                self.search(ids, names).await?.values().flat_map(BTreeMap::values).map(|(id, _)| *id).max()
+            };
+            let Some(id) = id else { continue };
+            let manifest = self.repository.manifest(id).await?;
+            let origin = match manifest.generation {
+                0 => "which was never restored".to_owned(),
+                generation => format!("in recovery generation {generation}"),
+            };
+            lines.push(format!("\n  --id {id} is the newest of cluster {}, {origin}", ClusterId(*cluster)));
+        }
+        if lines.len() < 2 {
+            return Ok(());
+        }
+        let location = &self.repository.location;
+        failed(format!(
+            "{location} holds the backups of {} clusters that ran at the same time, and neither has passed --take-over \
+             since: choose the one that served your clients{}",
+            lines.len(),
+            lines.concat()
+        ))
     }
 
     /// Fails unless `options` describe the `pending` restore.

@@ -197,6 +197,13 @@ impl Upload<'_> {
         if !self.extend(stream, is_ahead, label).await? {
             return failed(format!("{label} has changed while it was read: stop whatever writes to the directories"));
         }
+        let records = self.streams.entry(uid).or_default();
+        let aged_to = |shard: &ShardId| match reader.replicas(uid, *shard).next().filter(|_| is_ahead(*shard)) {
+            Some((replica, _)) => replica.contents.state(|state| state.aged_to(uid)),
+            None => records.aged_to,
+        };
+        records.aged_to = records.shards.keys().map(aged_to).min().flatten();
+
         let positions = &self.streams[&uid].shards;
         let undecryptable = reader.undecryptable.borrow();
         let ends = stream.shards().iter().map(|shard| {

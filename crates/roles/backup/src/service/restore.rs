@@ -72,6 +72,7 @@ impl BackupService {
                 let sources = sources.into_iter().map(|(cluster, stream)| (ClusterId(cluster), stream)).collect();
                 self.change_catalog(&BorrowTier { uid, sources }).await.map(drop)
             }
+            Call::PauseExpiry(uid, aged_to) => self.pause_expiry(uid, aged_to).await,
             Call::SealShards(uid) => self.seal_shards(uid).await,
             Call::FinishRestore { backup } => self.finish_restore(backup).await,
             _ => Err(rejected("the call is not part of a restore")),
@@ -122,6 +123,7 @@ impl BackupService {
 
     async fn finish_restore(&self, backup: String) -> Result<(), CallFailed> {
         check_id(&backup)?;
+        self.resume_expiry().await?;
         self.change_catalog(&FinishRestore { backup: backup.clone() }).await?;
         tracing::info!(backup, "restore has finished");
         Ok(())
@@ -290,7 +292,7 @@ impl BackupService {
 
     /// A stream that is being restored, and the restore's generation. The catalog rejects a group split of its shards,
     /// so they stay in the groups that this map names.
-    async fn hidden_stream(&self, uid: StreamUid) -> Result<(Arc<StreamMap>, u8), CallFailed> {
+    pub(super) async fn hidden_stream(&self, uid: StreamUid) -> Result<(Arc<StreamMap>, u8), CallFailed> {
         let look = move |map: &ShardMap| Some((Arc::clone(map.hidden_stream(uid)?), map.restore()?.generation));
         self.find(look).await?.ok_or_else(|| rejected(format!("stream {uid} is not being restored")))
     }

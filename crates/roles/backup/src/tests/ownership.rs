@@ -18,23 +18,59 @@ async fn a_drill_can_neither_back_up_to_the_location_nor_use_up_its_generations(
 }
 
 #[tokio::test]
-async fn a_restored_copy_is_rejected_once_the_original_has_backed_up_again() {
+async fn rivals_both_back_up_and_a_restore_needs_a_choice_until_one_takes_over() {
     let (place, production, early, late) =
         (Place::new(), Cluster::with_chunks(5), Cluster::empty(2), Cluster::empty(3));
     place.create(&production, 0).await.expect("a backup");
     place.restore(&early, None).await.expect("an empty cluster");
     place.restore(&late, None).await.expect("an empty cluster");
     place.create(&early, 1).await.expect("it may be the successor");
-    assert_eq!(place.ids().await.len(), 2, "it deletes only its own backups");
-    let newest = place.create(&production, 0).await.expect("it is still running").backup.id;
-    for copy in [&early, &late] {
-        assert!(message(place.create(copy, 1).await).contains("another cluster"));
-    }
-    assert_eq!(place.ids().await.last(), Some(&newest));
+    let of_production = place.create(&production, 1).await.expect("it is still running").backup.id;
+    let of_early = place.create(&early, 1).await.expect("it may still be the successor").backup.id;
+    assert_eq!(place.ids().await, [of_production.clone(), of_early.clone()], "each deletes only its own backups");
+    let error = message(place.restore(&Cluster::empty(4), None).await);
+    assert!(error.contains(&format!("--id {of_production}")) && error.contains(&format!("--id {of_early}")), "{error}");
+
     let options = CreateOptions { take_over: true, ..CreateOptions::default() };
-    place.job().create(&late, options).await.expect("the operator has decided");
-    place.create(&late, 0).await.expect("the location is its own now");
-    assert!(message(place.create(&production, 0).await).contains("stop the backups of one"));
+    place.job().create(&production, options).await.expect("the operator has decided");
+    let newest = place.create(&production, 0).await.expect("the location is its own now").backup.id;
+    for copy in [&early, &late] {
+        assert!(message(place.create(copy, 1).await).contains("stop the backups of one"));
+    }
+    assert_eq!(place.restore(&Cluster::empty(4), None).await.expect("only one counts").backup.id, newest);
+}
+
+#[tokio::test]
+async fn a_take_over_does_not_replace_a_cluster_that_is_restored_later() {
+    for is_of_last_release in [false, true] {
+        let (place, first, second, third) =
+            (Place::new(), Cluster::with_chunks(5), Cluster::empty(2), Cluster::empty(3));
+        place.create(&first, 0).await.expect("a backup");
+        place.restore(&second, None).await.expect("an empty cluster");
+        let options = CreateOptions { take_over: true, ..CreateOptions::default() };
+        place.job().create(&second, options).await.expect("a backup");
+        if is_of_last_release {
+            place.repository.write("owner".to_owned(), pack(&2_u128, &[])).await.expect("writable");
+        }
+
+        place.restore(&third, None).await.expect("only the owner counts");
+        for cluster in [&second, &third, &second, &third] {
+            place.create(cluster, 1).await.expect("they are rivals");
+        }
+        assert!(message(place.create(&first, 1).await).contains("another cluster"));
+        assert!(message(place.restore(&Cluster::empty(4), None).await).contains("2 clusters"));
+    }
+}
+
+#[tokio::test]
+async fn a_rejected_backup_pins_nothing() {
+    let (place, old, new) = (Place::new(), Cluster::with_chunks(5), Cluster::empty(2));
+    place.create(&old, 0).await.expect("a backup");
+    let options = CreateOptions { take_over: true, ..CreateOptions::default() };
+    place.job().create(&new, options).await.expect("a backup");
+    old.0.borrow_mut().info.generation = 1;
+    assert!(message(place.create(&old, 0).await).contains("another cluster"));
+    assert_eq!(Vec::from_iter(place.repository.top().await.expect("listable").into_keys()), ["owner"]);
 }
 
 #[tokio::test]

@@ -46,6 +46,14 @@ pub enum BackupCall {
     /// Stops the deletions in borrowed folders. The reply is a `Result<Vec<u128>, String>`: their clusters, or why this
     /// cluster may not. Version 0.4.0 does not know this call.
     ReserveTier,
+    /// The reply is a `BTreeMap<StreamUid, Timestamp>`: the time to which the records of each stream have aged. It is
+    /// empty below feature level 28. Version 0.7.0 does not know this call.
+    ExportAges,
+    /// Stops the ageing of a restored stream's records, at their time from `ExportAges`. The reply is `()`. This and the
+    /// next call need feature level 30.
+    PauseExpiry(StreamUid, Timestamp),
+    /// Lets the records of all restored streams age again. The reply is `()`.
+    ResumeExpiry,
 }
 
 /// A read of the objects that a backup refers to.

@@ -104,6 +104,7 @@ impl CreateShards {
                 local_retention: None,
                 tiering_version: 0,
                 exemption: state.exemption_for(self.created),
+                restore_gap: None,
                 delay: Duration::ZERO,
             };
             stream.update_delay(&state.running);

@@ -13,7 +13,7 @@ use crate::effects::Effects;
 use crate::group_state::GroupState;
 use crate::group_state::policy::{read_span, write_span};
 use crate::group_state::row_key::RowKey;
-use crate::group_state::running_time::RunningTime;
+use crate::group_state::running_time::{RestoreGap, RunningTime};
 use crate::group_state::stream::Stream;
 use anabranch_types::{StreamUid, Timestamp};
 use bytes::{BufMut, Bytes};
@@ -90,10 +90,13 @@ impl RunningTick {
         let (running, time) = self.next_clock(state);
         move |stream| {
             let mut exemption = stream.exemption;
+            let mut restore_gap = stream.restore_gap;
             if self.confirms(stream) {
                 exemption.confirmed = running.ticks;
+                restore_gap.take_if(|gap| gap.until <= time);
             }
-            time.minus(stream.retention + running.delay(stream.retention, exemption))
+            let time = time.minus(running.delay(stream.retention, exemption));
+            RestoreGap::skip(restore_gap, time, stream.retention).minus(stream.retention)
         }
     }
 
@@ -108,6 +111,7 @@ impl RunningTick {
         let (running, time) = self.next_clock(state);
         for stream in state.streams.values_mut().filter(|stream| self.confirms(stream)) {
             stream.exemption.confirmed = running.ticks;
+            stream.restore_gap.take_if(|gap| gap.until <= time);
             effects.put_row(RowKey::Stream(stream.uid).encode(), stream.encode());
         }
         state.running = running;

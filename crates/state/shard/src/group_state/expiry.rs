@@ -98,7 +98,7 @@ impl GroupState {
         let outlived = self.shards.values().filter_map(|shard| {
             let bucket = self.buckets.get(shard.extents.last()?.bucket)?;
             let stream = self.streams.get(&shard.stream)?;
-            (bucket.first_arrival < self.trim_clock.minus(stream.retention + stream.delay)).then_some(bucket.id)
+            (bucket.first_arrival < stream.outlived_before(self.trim_clock)).then_some(bucket.id)
         });
         outlived.collect()
     }

@@ -16,8 +16,8 @@ use crate::group_state::GroupState;
 use crate::group_state::policy::{read_span, write_span};
 use crate::group_state::row_key::RowKey;
 use crate::group_state::stream::Stream;
-use anabranch_types::Timestamp;
 use anabranch_types::limits::RETENTION_MAX;
+use anabranch_types::{StreamUid, Timestamp};
 use bytes::BufMut;
 use std::time::Duration;
 
@@ -40,6 +40,23 @@ struct Gap {
     length: Duration,
     /// The part of `length` that a node saw as a step of its clock. No confirmation ends it.
     stepped: Duration,
+}
+
+/// The gap of one stream, from its backup to the end of its restore.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct RestoreGap {
+    pub from: Timestamp,
+    /// In the future while the restore is unfinished.
+    pub until: Timestamp,
+}
+
+impl RestoreGap {
+    /// Takes the past part of `gap` from `time`, while it is younger than `wait`. `time` leaves out the group's later
+    /// gaps, so its distance from `until` is running time.
+    pub fn skip(gap: Option<Self>, time: Timestamp, wait: Duration) -> Timestamp {
+        let pending = gap.filter(|gap| time.minus(wait) < gap.until);
+        pending.map_or(time, |gap| time.minus(Duration::from_millis(time.min(gap.until).millis_since(gap.from))))
+    }
 }
 
 /// The gaps that do not delay a stream, each as the number of the last tick that it covers.
@@ -156,7 +173,8 @@ impl GroupState {
     pub fn time_for(&self, wait: Duration, elapsed: Duration, stream: Option<&Stream>) -> Timestamp {
         let of_group = Exemption { restored: 0, confirmed: self.running.confirmed };
         let exemption = stream.map_or(of_group, |stream| stream.exemption);
-        self.trim_clock.plus(elapsed).minus(self.running.delay(wait.saturating_sub(elapsed), exemption))
+        let time = self.trim_clock.plus(elapsed).minus(self.running.delay(wait.saturating_sub(elapsed), exemption));
+        RestoreGap::skip(stream.and_then(|stream| stream.restore_gap), time, wait)
     }
 
     /// The running time after the last tick at which the horizon of `stream` reaches `arrival`.
@@ -168,11 +186,24 @@ impl GroupState {
         };
         // The horizon follows the running time, and jumps when a gap gets as old as the retention.
         let jumps = self.running.gaps.iter().map(|gap| stream.retention.saturating_sub(gap.age));
+        let restored = stream.restore_gap.map(|gap| gap.until.plus(stream.retention + stream.delay));
+        let jumps = jumps.chain(restored.map(|end| Duration::from_millis(end.millis_since(self.trim_clock))));
         jumps.map(if_no_gap_ends_after).fold(if_no_gap_ends_after(Duration::ZERO), Duration::min)
     }
 
     /// How long the oldest records of `stream` can outlive its retention. Zero up to a minute.
     pub fn expiry_delay(&self, stream: &Stream) -> Duration {
+        Some(self.exact_delay(stream)).filter(|delay| *delay > SKEW_MAX).unwrap_or_default()
+    }
+
+    /// The trim clock without the gaps that the stream's records wait for. `None` if the group lacks the stream, or does
+    /// not count its running time.
+    pub fn aged_to(&self, stream: StreamUid) -> Option<Timestamp> {
+        let stream = self.streams.get(&stream).filter(|_| self.running.ticks > 0)?;
+        Some(self.trim_clock.minus(self.exact_delay(stream)))
+    }
+
+    fn exact_delay(&self, stream: &Stream) -> Duration {
         // A gap from before the stream delays none of its records. The dates of a gap's ends are inexact.
         let mut exemption = stream.exemption;
         let mut later_gaps = Duration::ZERO;
@@ -183,11 +214,16 @@ impl GroupState {
             }
             later_gaps += gap.length;
         }
-        Some(self.running.delay(stream.retention, exemption)).filter(|delay| *delay > SKEW_MAX).unwrap_or_default()
+        let time = self.trim_clock.minus(self.running.delay(stream.retention, exemption));
+        Duration::from_millis(self.trim_clock.millis_since(RestoreGap::skip(
+            stream.restore_gap,
+            time,
+            stream.retention,
+        )))
     }
 
-    /// A restored stream is older than its row here, and its records expire by their timestamps. Any other stream waits
-    /// for the earlier gaps too, so that a clock that is ahead does not move its horizon into the future.
+    /// A restored stream is older than its row here, and the group's earlier gaps are not its own. Any other stream
+    /// waits for the earlier gaps too, so that a clock that is ahead does not move its horizon into the future.
     pub(crate) fn exemption_for(&self, created: Timestamp) -> Exemption {
         let is_restored = self.generation > 0 && created.plus(SKEW_MAX) < self.trim_clock;
         Exemption { restored: if is_restored { self.running.ticks } else { 0 }, confirmed: 0 }

@@ -4,14 +4,14 @@
 
 use crate::codec::{Malformed, Reader, Writer};
 use crate::group_state::policy::{read_span, write_span};
-use crate::group_state::running_time::{Exemption, RunningTime};
+use crate::group_state::running_time::{Exemption, RestoreGap, RunningTime};
 use anabranch_types::{AccountId, StreamName, StreamUid, Timestamp};
 use bytes::{BufMut, Bytes};
 use std::time::Duration;
 
-/// The newest version of a stream's row. Version 2 adds the retention change, version 3 the local retention, and
-/// version 4 the exemption.
-pub(crate) const STREAM_ROW_VERSION: u8 = 4;
+/// The newest version of a stream's row. Version 2 adds the retention change, version 3 the local retention,
+/// version 4 the exemption, and version 5 the gap of a restore.
+pub(crate) const STREAM_ROW_VERSION: u8 = 5;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stream {
@@ -31,14 +31,17 @@ pub struct Stream {
     /// The version of the catalog that `local_retention` is from. 0 if it was never set.
     pub tiering_version: u64,
     pub(crate) exemption: Exemption,
-    /// The sum of the gaps that its records wait for. Not stored.
+    pub(crate) restore_gap: Option<RestoreGap>,
+    /// The sum of the group's gaps that its records wait for. Not stored.
     pub(crate) delay: Duration,
 }
 
 impl Stream {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let version = if self.exemption != Exemption::default() {
+        let version = if self.restore_gap.is_some() {
             STREAM_ROW_VERSION
+        } else if self.exemption != Exemption::default() {
+            4
         } else if self.tiering_version > 0 {
             3
         } else {
@@ -61,6 +64,10 @@ impl Stream {
             row.put_u64(self.exemption.restored);
             row.put_u64(self.exemption.confirmed);
         }
+        if let Some(gap) = self.restore_gap {
+            row.timestamp(gap.from);
+            row.timestamp(gap.until);
+        }
         row
     }
 
@@ -78,6 +85,7 @@ impl Stream {
             local_retention: None,
             tiering_version: 0,
             exemption: Exemption::default(),
+            restore_gap: None,
             delay: Duration::ZERO,
         };
 
@@ -100,6 +108,10 @@ impl Stream {
             stream.exemption =
                 Exemption { restored: reader.u64("restored tick")?, confirmed: reader.u64("confirmed tick")? };
         }
+        if version > 4 {
+            stream.restore_gap =
+                Some(RestoreGap { from: reader.timestamp("gap start")?, until: reader.timestamp("gap end")? });
+        }
 
         reader.end("stream row")?;
         Ok(stream)
@@ -112,7 +124,12 @@ impl Stream {
 
     /// Records that arrived before this are not served.
     pub fn visible_from(&self, trim_clock: Timestamp) -> Timestamp {
-        self.trim_floor.max(trim_clock.minus(self.retention + self.delay))
+        self.trim_floor.max(self.outlived_before(trim_clock))
+    }
+
+    /// Records that arrived before this have had their retention.
+    pub(crate) fn outlived_before(&self, trim_clock: Timestamp) -> Timestamp {
+        RestoreGap::skip(self.restore_gap, trim_clock.minus(self.delay), self.retention).minus(self.retention)
     }
 
     pub(crate) fn update_delay(&mut self, running: &RunningTime) {

@@ -570,7 +570,7 @@ fn an_unknown_command_or_version_names_both_sides_and_changes_nothing() {
     {
         let error = world.state.apply(50, &bytes.into(), &mut Effects::new()).expect_err("unknown");
         let text = error.to_string();
-        assert!(text.contains(expected) && text.contains("knows commands 1 to 15, this one up to version 1"), "{text}");
+        assert!(text.contains(expected) && text.contains("knows commands 1 to 17, this one up to version 1"), "{text}");
     }
     assert_eq!(world.state.hash(), hash);
 }

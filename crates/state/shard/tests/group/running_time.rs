@@ -255,3 +255,45 @@ fn only_the_shutdowns_after_a_record_add_to_its_time_left() {
     group.run(2);
     assert_eq!(group.served(1).len(), 1);
 }
+
+#[test]
+fn a_restored_stream_does_not_age_until_its_restore_ends_and_then_gets_the_rest_of_its_retention() {
+    let mut group = Group::new(0);
+    let backed_up = group.clock(0);
+    group.run(200);
+    let stream = StreamUid(1);
+    let horizon = |group: &Group| horizons_of(&group.world.state)[1];
+
+    let pause = PauseExpiry { stream, aged_to: backed_up, now: group.clock(0) };
+    assert_eq!(Command::decode(0, &pause.encode()), Ok(Command::PauseExpiry(pause)));
+    group.world.run(&pause.encode());
+    group.run(30);
+    group.stop_for(10);
+    assert_eq!(horizon(&group), backed_up.minus(24 * HOUR));
+
+    let restored = group.clock(0);
+    let resume = ResumeExpiry { now: restored };
+    assert_eq!(Command::decode(0, &resume.encode()), Ok(Command::ResumeExpiry(resume)));
+    group.world.run(&resume.encode());
+    group.run(4);
+    group.stop_for(50);
+    for late in [pause.encode(), ResumeExpiry { now: group.clock(0) }.encode()] {
+        group.world.run(&late);
+    }
+    assert_eq!(horizon(&group), backed_up.minus(20 * HOUR));
+    let state = &group.world.state;
+    assert_eq!(state.aged_to(stream), Some(backed_up.plus(4 * HOUR)));
+    assert_eq!(state.time_left(state.stream(stream).unwrap(), restored), 20 * HOUR);
+
+    group.run(20);
+    assert_eq!(horizon(&group), restored);
+}
+
+#[test]
+fn a_pause_whose_end_is_lost_ends_after_a_week() {
+    let mut group = Group::new(0);
+    let start = group.clock(0);
+    group.world.run(&PauseExpiry { stream: StreamUid(0), aged_to: start, now: start }.encode());
+    group.run(168 + 5);
+    assert_eq!(horizons_of(&group.world.state)[0], start.minus(HOUR));
+}

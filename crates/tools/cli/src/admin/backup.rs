@@ -45,7 +45,7 @@ pub enum BackupCommand {
         /// Name the objects of the tier instead of copying their records. A restore then needs that tier.
         #[arg(long)]
         refer_to_tier: bool,
-        /// Back up although the location belongs to another cluster or a later generation. A plain restore then takes this backup.
+        /// Replace all other clusters and later generations at the location. A plain restore then takes this backup.
         #[arg(long)]
         take_over: bool,
         #[command(flatten)]
@@ -102,10 +102,10 @@ pub enum BackupCommand {
         /// Restore only this stream and its consumer groups, also into a cluster that is in use. Can be repeated.
         #[arg(long, value_name = "NAME")]
         stream: Vec<String>,
-        /// Restore the one --stream as a copy with this name, without its policies, registered consumers, queues and channel.
+        /// Restore the one --stream as a copy with this name, without its registered consumers, queues and channel.
         #[arg(long = "as", value_name = "NEW", requires = "stream", value_parser = |text: &str| StreamName::new(text))]
         new_name: Option<StreamName>,
-        /// Raise shorter retention periods to this one (24 to 8760), so that the records of an old backup do not expire.
+        /// Raise shorter retention periods to this one (24 to 8760), so that consumers get more time.
         #[arg(long, value_name = "HOURS", value_parser = min_retention_hours)]
         min_retention: Option<u64>,
         /// Use this recovery generation (1 to 127) and do not record it, as in a drill [default: the next unused one].

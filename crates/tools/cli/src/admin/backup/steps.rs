@@ -24,7 +24,7 @@ pub(super) fn remaining(restored: &Restored, options: &RestoreOptions, args: &Ba
 
     let mut text = format!(
         "if this cluster replaces the old one, these steps remain:\n\
-         1. Take the location over, or the old cluster can regain it{deletes}:\n   \
+         1. Take the location over, or the old cluster can add backups{deletes}:\n   \
          anabranch backup create {location} --take-over{refers} {cluster}\n\
          2. Move the clients and the backup schedule to this cluster.\n"
     );

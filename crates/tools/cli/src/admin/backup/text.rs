@@ -44,7 +44,9 @@ pub(super) fn list(backups: &[Summary]) -> String {
     let head = format!("{:<22}{:>7}{:>8}{:>8}{:>14}{:>16}", "ID", "STREAMS", "TABLES", "GROUPS", "RECORDS", "BYTES");
     let rows = backups.iter().map(|backup| {
         let Summary { id, streams, tables, consumer_groups, records, bytes, cluster, .. } = backup;
-        let gaps = references(backup) + &missing(&backup.missing) + &problems(&backup.problems);
+        let origin =
+            if backup.salvaged { "salvaged from stopped nodes, so its records end before its time\n" } else { "" };
+        let gaps = origin.to_owned() + &references(backup) + &missing(&backup.missing) + &problems(&backup.problems);
         let gaps = gaps.lines().map(|line| format!("  {line}\n")).collect::<String>();
         format!("{id:<22}{streams:>7}{tables:>8}{consumer_groups:>8}{records:>14}{bytes:>16}  {cluster}\n{gaps}")
     });
@@ -89,7 +91,7 @@ pub(super) fn verified(
 pub(super) fn restored(restored: &Restored) -> String {
     let mut text = format!("restored backup {}: {}\n", restored.backup.id, contents(&restored.backup));
     let began = &restored.backup.created;
-    text += &if restored.is_salvage {
+    text += &if restored.backup.salvaged {
         format!(
             "it was salvaged at {began}, but its records end earlier: the salvage has printed each shard's last one\n"
         )
@@ -138,9 +140,10 @@ pub(super) fn warnings(restored: &Restored) -> Vec<String> {
     let mut warnings = Vec::new();
     for (stream, count) in &restored.expired_records {
         let count = if restored.expired_streams.contains(stream) { format!("all {count}") } else { count.to_string() };
-        let remedy = restored.expiry_remedy(stream);
-        warnings
-            .push(format!("{count} records of {stream} are older than its retention period and expire now: {remedy}"));
+        warnings.push(format!(
+            "{count} records of {stream} are older than its retention period and expire now: to keep them, run \
+             `anabranch upgrade finish`, delete the stream and restore it with --stream"
+        ));
     }
     warnings
 }
