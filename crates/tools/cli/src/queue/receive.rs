@@ -21,6 +21,8 @@ use tokio::sync::mpsc;
 
 /// Small, because a slow reader of the output keeps these records from other workers.
 const RECORDS_PER_CALL: u64 = 100;
+/// How long a stop waits for a call that probably returns records. They would stay hidden for their whole timeout.
+const RESPONSE_GRACE: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Args)]
 pub(super) struct ReceiveArgs {
@@ -108,6 +110,7 @@ async fn print_all(
     let mut received = 0_u64;
     let mut unacknowledged = HashSet::new();
     let mut last_error = None;
+    let mut has_backlog = false;
     while !stop.is_cancelled() {
         let request = ReceiveQueueRecordsRequest {
             queue_arn: arn.to_owned(),
@@ -116,7 +119,12 @@ async fn print_all(
             visibility_timeout: args.visibility_timeout.and_then(span),
         };
         let call = client.call(request, |c, it| async move { c.queue_records().receive_queue_records(it).await });
-        let Some(response) = stop.run_until_cancelled(call).await else { break };
+        let grace = if has_backlog { RESPONSE_GRACE } else { Duration::ZERO };
+        let response = tokio::select! {
+            biased;
+            response = call => response,
+            () = async { stop.cancelled().await; tokio::time::sleep(grace).await } => break,
+        };
         let records = match response {
             Err(error) if args.follow && (error.is_retryable() || is_key_unavailable(&error)) => {
                 if last_error.as_ref() != Some(&error) {
@@ -129,6 +137,7 @@ async fn print_all(
             response => response?.records,
         };
         last_error = None;
+        has_backlog = !records.is_empty();
         if records.is_empty() && !args.follow {
             stop.run_until_cancelled(check_reachable(client, arn)).await.transpose()?;
             note(&format!("no {}records arrived in {}s", if received > 0 { "more " } else { "" }, args.wait));
