@@ -14,7 +14,7 @@ def _compared(api):
 def verify(cluster):
     """Waits until all replicas of every group for data were seen at the same entry; they have to agree there.
 
-    All nodes have to run: three at the least, or a single one, which has nothing to compare.
+    All nodes have to run: a single one has nothing to compare.
     """
     down = [member.id for member in cluster.nodes.values() if not member.is_running()]
     assert not down, f"nodes {down} do not run, so that nobody can compare their replicas"
@@ -28,14 +28,14 @@ def verify(cluster):
         missing = list(compared.keys() ^ cluster.data_groups())
         # A group may have retired in between, and the end of an upgrade creates the coordination group.
         assert cluster.splits_groups or set(missing) <= {cluster.groups + 1}, compared
-        return missing + [group for group in compared.values() if not _agrees(group)]
+        return missing + [group for group in compared.values() if not _agrees(group, len(cluster.nodes))]
 
     clusters.wait_until(lambda: not unknown(), lambda: f"all replicas of a group at the same entry: {unknown()}")
     for log in cluster.logs:
         assert b"another node's replica differs" not in Path(log.name).read_bytes(), f"an alarm in {log.name}"
 
 
-def _agrees(group):
+def _agrees(group, nodes):
     """Whether the command has compared as many replicas as a group is to have."""
     holders = {replica["node"] for replica in group["replicas"]}
-    return group["agree"] is True and len(holders) == clusters.REPLICAS
+    return group["agree"] is True and len(holders) == min(nodes, clusters.REPLICAS)
