@@ -22,7 +22,11 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from urllib.parse import urlsplit
 
+import clients
 import node
+from botocore.auth import SigV4Auth
+from botocore.awsrequest import AWSRequest
+from botocore.credentials import Credentials
 
 NODE_LINE = re.compile(
     r"^anabranch node id=(?P<id>\d+) pid=(?P<pid>\d+) api=(?P<api>\S+) tls=\S+ peer=(?P<peer>\S+) "
@@ -88,8 +92,11 @@ def page(api, path, seconds=STATUS_SECONDS_MAX):
     """What a node's page says, or None where it says nothing now."""
     address = urlsplit(api)
     connection = http.client.HTTPConnection(address.hostname, address.port, timeout=seconds)
+    request = AWSRequest(method="GET", url=f"http://{address.netloc}{path}")
+    if path == "/status":
+        SigV4Auth(Credentials(clients.ACCESS_KEY, clients.SECRET_KEY), "kinesis", clients.REGION).add_auth(request)
     try:
-        connection.request("GET", path)
+        connection.request("GET", path, headers=dict(request.headers))
         answer = connection.getresponse()
         body = answer.read()
     except (OSError, http.client.HTTPException):

@@ -97,6 +97,7 @@ type Summary = {
 // GET /status, which crates/api/admin defines.
 type ClusterNode = {
   id: number; name: string; roles: string[]; down: boolean; addresses: string[]; state: string; zone: string;
+  requires_tls: boolean;
   replicas: number | null; stored_bytes: number | null; free_bytes: number | null; round_trip_micros?: number | null;
 };
 type Replica = { node: number; state: string; lag_entries: number | null; down: boolean };

@@ -9,7 +9,7 @@
 //! ```
 //! The admin API is in [`admin`].
 //!
-//! This module only builds responses. The endpoints are unauthenticated, so expensive responses are rendered one at a
+//! This module only builds responses. Anyone can request them, so expensive responses are rendered one at a
 //! time on a blocking thread and shared by all waiting clients.
 
 pub mod admin;
@@ -19,9 +19,9 @@ pub use render_cache::Render;
 
 use crate::health::Health;
 use crate::operations::Operations;
-use anabranch_admin_api::ProbeResult;
+use anabranch_admin_api::{NodeStatus, ProbeResult};
 use anabranch_backup::BackupService;
-use anabranch_http::{AdminRoutes, EndpointFuture, EndpointResponse, EndpointRoutes};
+use anabranch_http::{AdminRoutes, EndpointFuture, EndpointResponse, EndpointRoutes, Visibility};
 use anabranch_runtime::Clock;
 use bytes::Bytes;
 use http::StatusCode;
@@ -42,11 +42,16 @@ pub struct Endpoints {
     /// Metrics in addition to the global registry. Set during startup.
     more_metrics: Arc<OnceLock<Render>>,
     /// Set during startup.
-    status: Arc<OnceLock<RenderCache>>,
+    status: Arc<OnceLock<StatusCaches>>,
     /// Set during startup.
     operations: Arc<OnceLock<Arc<dyn Operations>>>,
     /// Set during startup.
     backups: Arc<OnceLock<BackupService>>,
+}
+
+struct StatusCaches {
+    full: RenderCache,
+    redacted: RenderCache,
 }
 
 impl Endpoints {
@@ -83,10 +88,13 @@ impl Endpoints {
         let _is_first = self.more_metrics.set(render);
     }
 
-    /// Serves the output of `render_status` at `/status`. Later calls are ignored.
-    pub fn set_status(&self, render_status: Render) {
-        let status = RenderCache::new(render_status, Arc::clone(&self.clock), STATUS_FRESH_FOR);
-        let _is_first = self.status.set(status);
+    /// Serves the result of `report` at `/status`. Later calls are ignored.
+    pub fn set_status(&self, report: impl Fn() -> NodeStatus + Clone + Send + Sync + 'static) {
+        let cache = |render: Render| RenderCache::new(render, Arc::clone(&self.clock), STATUS_FRESH_FOR);
+        let report_again = report.clone();
+        let full = cache(Arc::new(move || report().to_json()));
+        let redacted = cache(Arc::new(move || report_again().redact().to_json()));
+        let _is_first = self.status.set(StatusCaches { full, redacted });
     }
 
     /// Serves `operations` in the admin API. Later calls are ignored.
@@ -108,11 +116,11 @@ impl Endpoints {
     /// Returns the GET routes for the HTTP server.
     pub fn local(&self) -> EndpointRoutes {
         let endpoints = self.clone();
-        EndpointRoutes::new(move |path| endpoints.find(path))
+        EndpointRoutes::new(move |path, visibility| endpoints.find(path, visibility))
     }
 
     /// Returns the response for `path`, or `None` if it is not an endpoint.
-    pub fn find(&self, path: &str) -> Option<EndpointFuture> {
+    pub fn find(&self, path: &str, visibility: Visibility) -> Option<EndpointFuture> {
         let endpoints = self.clone();
         Some(match path {
             "/health/startup" => ready_response(probe_response(&self.health.has_started())),
@@ -121,16 +129,18 @@ impl Endpoints {
             "/metrics" => {
                 Box::pin(async move { rendered_response(Endpoints::METRICS_TYPE, endpoints.metrics.get().await) })
             }
-            "/status" => Box::pin(async move { endpoints.status().await }),
+            "/status" => Box::pin(async move { endpoints.status(visibility).await }),
             _ => return None,
         })
     }
 
-    async fn status(&self) -> EndpointResponse {
-        match self.status.get() {
-            Some(status) => rendered_response(Endpoints::JSON_TYPE, status.get().await),
-            None => probe_response(&self.health.is_ready()),
-        }
+    async fn status(&self, visibility: Visibility) -> EndpointResponse {
+        let Some(caches) = self.status.get() else { return probe_response(&self.health.is_ready()) };
+        let cache = match visibility {
+            Visibility::Full => &caches.full,
+            Visibility::Redacted => &caches.redacted,
+        };
+        rendered_response(Endpoints::JSON_TYPE, cache.get().await)
     }
 }
 
@@ -176,7 +186,7 @@ mod tests {
 
     /// Returns the status and body of an existing endpoint.
     async fn get(endpoints: &Endpoints, path: &str) -> (u16, String) {
-        let response = endpoints.find(path).expect(path).await;
+        let response = endpoints.find(path, Visibility::Full).expect(path).await;
         (response.status.as_u16(), String::from_utf8_lossy(&response.body).into_owned())
     }
 
@@ -203,7 +213,7 @@ mod tests {
     #[tokio::test]
     async fn metrics_are_shown_as_prometheus_text() {
         let (endpoints, _) = endpoints();
-        let response = endpoints.find("/metrics").expect("the page").await;
+        let response = endpoints.find("/metrics", Visibility::Full).expect("the page").await;
         assert_eq!(
             (response.content_type, &*response.body),
             ("text/plain; version=0.0.4; charset=utf-8", &b"anabranch_up 1\n"[..])
@@ -216,14 +226,14 @@ mod tests {
     async fn the_status_is_503_until_it_is_known() {
         let (endpoints, _) = endpoints();
         assert_eq!(get(&endpoints, "/status").await, (503, STARTING.to_owned()));
-        endpoints.set_status(Arc::new(|| "{}\n".to_owned()));
-        assert_eq!(get(&endpoints, "/status").await, (200, "{}\n".to_owned()));
+        endpoints.set_status(NodeStatus::default);
+        assert_eq!(get(&endpoints, "/status").await, (200, NodeStatus::default().to_json()));
     }
 
     #[tokio::test]
     async fn a_panic_while_rendering_returns_500() {
         let (endpoints, _) = endpoints();
-        endpoints.set_status(Arc::new(|| panic!("a bug")));
+        endpoints.set_status(|| panic!("a bug"));
         assert_eq!(get(&endpoints, "/status").await, (500, "failed to render the response\n".to_owned()));
     }
 
@@ -231,7 +241,7 @@ mod tests {
     fn other_paths_are_not_endpoints() {
         let (endpoints, _) = endpoints();
         for path in ["/", "/health", "/health/", "/metrics/", "/METRICS"] {
-            assert!(endpoints.find(path).is_none(), "{path}");
+            assert!(endpoints.find(path, Visibility::Full).is_none(), "{path}");
         }
     }
 }

@@ -45,6 +45,9 @@ pub struct NodeStatus {
     /// All streams, largest first.
     #[serde(default)]
     pub streams: Vec<StreamEntry>,
+    /// Whether the caller had no valid credentials. See [`NodeStatus::redact`].
+    #[serde(default)]
+    pub redacted: bool,
 }
 
 /// An upgrade that can still be rolled back.
@@ -83,8 +86,13 @@ pub struct NodeEntry {
     pub down: bool,
     /// The process ID. Set only for the reporting node.
     pub pid: Option<u32>,
-    /// Where clients reach it.
+    /// The URL of its plain port, and then that of its TLS port if known.
     pub addresses: Vec<String>,
+    /// Whether its plain port serves only probes and metrics. If it does not say, the reporting node's setting.
+    #[serde(default)]
+    pub requires_tls: bool,
+    /// The version of its build. Unknown while it is down, and before version 0.8.0.
+    pub version: Option<String>,
     pub state: NodeState,
     /// Set while a scale-in, and not an operator, decommissions it.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -179,7 +187,7 @@ pub struct ShardEntry {
     pub group: u32,
 }
 
-/// The size of a stream. It names no account, because `/status` needs no authentication.
+/// The size of a stream.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StreamEntry {
     pub name: String,
@@ -197,6 +205,18 @@ pub struct ProbeResult {
 }
 
 impl NodeStatus {
+    /// Removes the streams and shards, and replaces each sentence that can name a stream, a reader or a user. The others
+    /// name only nodes, replication groups and settings.
+    #[must_use]
+    pub fn redact(mut self) -> Self {
+        let failures = self.groups.iter_mut().filter_map(|group| group.failure.as_mut());
+        let obstacles = self.upgrade.iter_mut().flat_map(|upgrade| &mut upgrade.obstacles);
+        for sentence in failures.chain(obstacles).chain(&mut self.faults).chain(&mut self.balancing.cancelled_splits) {
+            *sentence = "the details need credentials".to_owned();
+        }
+        NodeStatus { shards: Vec::new(), streams: Vec::new(), redacted: true, ..self }
+    }
+
     /// Serializes the status as a JSON document with a trailing newline.
     pub fn to_json(&self) -> String {
         let mut text = serde_json::to_string_pretty(self).expect("a status always serializes");

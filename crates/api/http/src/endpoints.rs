@@ -1,17 +1,37 @@
-//! Unauthenticated `GET` and `HEAD` endpoints for health, status and metrics. The server crate supplies their content.
+//! The endpoints for health, status and metrics, and who may read them. The server crate supplies their content.
+//!
+//! ```text
+//! without credentials   plain port   TLS port
+//! /health/*             served       served
+//! /metrics              served       rejected
+//! /status               redacted     redacted     (rejected with `require_tls`)
+//! ```
+//! A node that accepts any credentials serves everything.
 
 use crate::connection::ConnectionState;
+use crate::missing_service::is_for_s3;
 use crate::response::{NO_MEMORY, ResponseBody, SMALL_RESPONSE_BYTES, buffered, full_body};
-use crate::server::HttpServer;
+use crate::server::{HttpServer, reads_own_path};
 use crate::unauthenticated::is_charged;
 use anabranch_runtime::BudgetExhausted;
 use bytes::Bytes;
 use http::request::Parts;
-use http::{Response, StatusCode};
+use http::{Method, Response, StatusCode};
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
+
+const STATUS_PATH: &str = "/status";
+pub(crate) const METRICS_PATH: &str = "/metrics";
+
+/// How much of an endpoint's content the caller may see.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Visibility {
+    Full,
+    /// Without the names of streams, their readers and users.
+    Redacted,
+}
 
 /// The response of an endpoint or an admin route.
 #[derive(Debug, Clone)]
@@ -31,25 +51,25 @@ impl EndpointResponse {
 /// Produces an [`EndpointResponse`]. It runs on the connection's worker, so it must move slow work elsewhere.
 pub type EndpointFuture = Pin<Box<dyn Future<Output = EndpointResponse> + Send>>;
 
-/// Maps the path of a `GET` or `HEAD` request to an endpoint. It needs no signature, unless TLS is required.
+/// Maps a path to an endpoint. Only `/status` is ever requested as [`Visibility::Redacted`].
 #[derive(Clone)]
 pub struct EndpointRoutes(Arc<Find>);
 
-type Find = dyn Fn(&str) -> Option<EndpointFuture> + Send + Sync;
+type Find = dyn Fn(&str, Visibility) -> Option<EndpointFuture> + Send + Sync;
 
 impl EndpointRoutes {
     /// Uses `find` to look up a path.
-    pub fn new(find: impl Fn(&str) -> Option<EndpointFuture> + Send + Sync + 'static) -> Self {
+    pub fn new(find: impl Fn(&str, Visibility) -> Option<EndpointFuture> + Send + Sync + 'static) -> Self {
         EndpointRoutes(Arc::new(find))
     }
 
     /// Matches no path.
     pub fn none() -> Self {
-        EndpointRoutes::new(|_| None)
+        EndpointRoutes::new(|_, _| None)
     }
 
-    pub(crate) fn find(&self, path: &str) -> Option<EndpointFuture> {
-        (self.0)(path)
+    pub(crate) fn find(&self, path: &str, visibility: Visibility) -> Option<EndpointFuture> {
+        (self.0)(path, visibility)
     }
 }
 
@@ -60,8 +80,40 @@ impl fmt::Debug for EndpointRoutes {
 }
 
 impl HttpServer {
-    /// A small response is sent even if the public budget is exhausted, so that health probes always succeed.
+    /// Returns `None` if the request is not for an endpoint.
     pub(crate) async fn handle_endpoint(
+        &self,
+        head: &Parts,
+        connection: &ConnectionState,
+    ) -> Option<Response<ResponseBody>> {
+        let path = head.uri.path();
+        let is_read = reads_own_path(head);
+        let has_credentials = !self.verifier.accepts_anyone();
+        // The client library can sign only a POST.
+        let is_signed_status =
+            has_credentials && head.method == Method::POST && path == STATUS_PATH && !is_for_s3(head);
+        if !is_read && !is_signed_status {
+            return None;
+        }
+
+        let mut endpoint = self.options.endpoints.find(path, Visibility::Full)?;
+        let has_names = path == STATUS_PATH || (path == METRICS_PATH && connection.origin.is_tls);
+        if has_names
+            && has_credentials
+            && let Err(error) = self.verifier.verify_bodiless(head, connection.origin, self.env.clock.wall())
+        {
+            self.audit_denial(head, connection, &format!("http:{path}"), &error);
+            // Redacted metrics would silence the alerts on streams, whereas a failed scrape raises one.
+            if path == METRICS_PATH || is_signed_status || self.options.require_tls {
+                return Some(self.forbid(head, connection, &error).await);
+            }
+            endpoint = self.options.endpoints.find(path, Visibility::Redacted)?;
+        }
+        Some(self.send_endpoint(endpoint, head, connection).await)
+    }
+
+    /// A small response is sent even if the public budget is exhausted, so that health probes always succeed.
+    async fn send_endpoint(
         &self,
         endpoint: EndpointFuture,
         head: &Parts,

@@ -4,7 +4,7 @@
 //! connections, time and memory, verifies SigV4 and decompresses gzip. It routes each request to one of:
 //!
 //! - an [`Http2Protocol`] such as gRPC, which reads and authenticates its own requests;
-//! - an [`EndpointRoutes`] path: an unauthenticated `GET` or `HEAD` for health, status or metrics;
+//! - an [`EndpointRoutes`] path: a `GET` or `HEAD` for health, status or metrics;
 //! - [`Pages`]: the files of the web console;
 //! - an [`AdminRoutes`] path: an operator's signed `POST`;
 //! - a [`Service`] such as Kinesis, chosen by the service name in the signature.
@@ -48,7 +48,7 @@ mod writer_id;
 pub use admin::{AdminHandler, AdminRoutes, BACKUP_PATH, admin_error};
 pub use backend::Backend;
 pub use connection::{ConnectionMemory, Listener};
-pub use endpoints::{EndpointFuture, EndpointResponse, EndpointRoutes};
+pub use endpoints::{EndpointFuture, EndpointResponse, EndpointRoutes, Visibility};
 pub use gzip::{GzipError, gunzip, is_gzip};
 pub use metrics::describe as describe_metrics;
 pub use options::{HttpLimits, HttpOptions, HttpTimeouts};

@@ -23,7 +23,7 @@ pub struct HttpOptions {
     /// The browser origins (`http://HOST:PORT`) that may call a node that accepts any credentials. Origins on this
     /// host always may. A node that verifies signatures allows all origins.
     pub allowed_origins: Vec<String>,
-    /// Whether plaintext connections serve only the health probes and metrics, and other endpoints need credentials.
+    /// Whether plaintext connections serve only the health probes and metrics, and `/status` has no redacted form.
     pub require_tls: bool,
     /// The health, status and metrics endpoints.
     pub endpoints: EndpointRoutes,

@@ -1,6 +1,7 @@
 //! Enforces [`HttpOptions::require_tls`](crate::HttpOptions::require_tls).
 
 use crate::connection::ConnectionState;
+use crate::endpoints::{METRICS_PATH, Visibility};
 use crate::request::random_ids;
 use crate::response::{ResponseBody, buffered, full_body};
 use crate::server::{HttpServer, reads_own_path};
@@ -29,40 +30,36 @@ impl HttpServer {
         connection: &ConnectionState,
     ) -> Option<Response<ResponseBody>> {
         let path = head.uri.path();
-        let endpoint = self.options.endpoints.find(path);
-        if reads_own_path(head) && endpoint.is_some() && (path == "/metrics" || path.starts_with("/health/")) {
+        let is_open = path == METRICS_PATH || path.starts_with("/health/");
+        let is_endpoint = || reads_own_path(head) && self.options.endpoints.find(path, Visibility::Full).is_some();
+        if connection.origin.is_tls || (is_open && is_endpoint()) {
             return None;
         }
-        if !connection.origin.is_tls {
-            // A client that is still sending would see a reset instead of the error.
-            if head.version < http::Version::HTTP_2 && !body.is_end_stream() {
-                self.discard(head, body, connection).await;
-            }
-            let error = ApiError::new(ErrorCode::AccessDenied, USE_TLS);
-            return Some(self.forbid(head, connection, "http:plaintext", &error).await);
+        // A client that is still sending would see a reset instead of the error.
+        if head.version < http::Version::HTTP_2 && !body.is_end_stream() {
+            self.discard(head, body, connection).await;
         }
-        // Any method is accepted, because the client library can sign only a POST.
-        let endpoint = endpoint?;
-        Some(match self.verifier.verify_bodiless(head, connection.origin, self.env.clock.wall()) {
-            Ok(()) => self.handle_endpoint(endpoint, head, connection).await,
-            Err(error) => self.forbid(head, connection, &format!("http:{path}"), &error).await,
-        })
+        let error = ApiError::new(ErrorCode::AccessDenied, USE_TLS);
+        self.audit_denial(head, connection, "http:plaintext", &error);
+        Some(self.forbid(head, connection, &error).await)
+    }
+
+    pub(crate) fn audit_denial(&self, head: &Parts, connection: &ConnectionState, action: &str, error: &ApiError) {
+        // `anabranch status` signs only after an unsigned attempt.
+        if error.code != ErrorCode::MissingAuthenticationToken {
+            let id = RequestId(random_ids(&self.env).0.as_u128());
+            self.verifier.audit_rejection(head, id, connection.origin, action, error.code.name());
+        }
     }
 
     /// A rejection that AWS SDKs, gRPC clients and the admin commands all understand.
-    async fn forbid(
+    pub(crate) async fn forbid(
         &self,
         head: &Parts,
         connection: &ConnectionState,
-        action: &str,
         error: &ApiError,
     ) -> Response<ResponseBody> {
         let code = error.code.name();
-        // `anabranch status` learns from this error that it must sign.
-        if error.code != ErrorCode::MissingAuthenticationToken {
-            let id = RequestId(random_ids(&self.env).0.as_u128());
-            self.verifier.audit_rejection(head, id, connection.origin, action, code);
-        }
         if !connection.origin.is_tls && self.protocol.as_ref().is_some_and(|protocol| protocol.matches(head)) {
             let mut response = buffered(StatusCode::OK, "application/grpc", Bytes::new());
             response.headers_mut().insert("grpc-status", PERMISSION_DENIED);

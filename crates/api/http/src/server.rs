@@ -117,28 +117,37 @@ impl HttpServer {
         connection: &ConnectionState,
     ) -> Response<ResponseBody> {
         let (head, mut body) = request.into_parts();
-        let path = head.uri.path();
-        let is_read = reads_own_path(&head);
-        let endpoint = if is_read { self.options.endpoints.find(path) } else { None };
-        let admin = if head.method == Method::POST { self.options.admin_routes.find(path) } else { None };
-        let page = if is_read { self.page(&head) } else { None };
-        let enforced =
-            if self.options.require_tls { self.enforce_tls(&head, &mut body, connection).await } else { None };
-        let mut response = match (enforced, page, endpoint, admin) {
-            (Some(response), ..) => response,
-            (None, Some(page), ..) => {
-                let (parts, body) = page.into_parts();
-                Response::from_parts(parts, self.hold_if_unauthenticated(body, &head, connection).await)
-            }
-            (None, None, Some(endpoint), _) => self.handle_endpoint(endpoint, &head, connection).await,
-            (None, None, None, Some(handler)) => self.handle_admin(handler, &head, &mut body, connection).await,
-            (None, None, None, None) => self.handle_aws(self.service_for(&head), &head, &mut body, connection).await,
-        };
+        let mut response = self.route(&head, &mut body, connection).await;
         if head.method == Method::HEAD {
             // hyper omits the body only in HTTP/1.1.
             *response.body_mut() = full_body(Bytes::new());
         }
         response
+    }
+
+    async fn route<B: Body<Data = Bytes> + Unpin>(
+        &self,
+        head: &Parts,
+        body: &mut B,
+        connection: &ConnectionState,
+    ) -> Response<ResponseBody> {
+        if self.options.require_tls
+            && let Some(rejection) = self.enforce_tls(head, body, connection).await
+        {
+            return rejection;
+        }
+        if let Some(page) = reads_own_path(head).then(|| self.page(head)).flatten() {
+            let (parts, page) = page.into_parts();
+            return Response::from_parts(parts, self.hold_if_unauthenticated(page, head, connection).await);
+        }
+        if let Some(response) = self.handle_endpoint(head, connection).await {
+            return response;
+        }
+        let admin = if head.method == Method::POST { self.options.admin_routes.find(head.uri.path()) } else { None };
+        match admin {
+            Some(handler) => self.handle_admin(handler, head, body, connection).await,
+            None => self.handle_aws(self.service_for(head), head, body, connection).await,
+        }
     }
 
     /// The file that a `GET` or `HEAD` request wants, or the rejection of a browser that may not read anything.

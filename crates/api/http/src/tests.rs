@@ -38,7 +38,7 @@ fn server(options: HttpOptions) -> Arc<HttpServer> {
 
 /// An endpoint at `/health/ready`.
 fn ready_endpoint() -> EndpointRoutes {
-    EndpointRoutes::new(|path| {
+    EndpointRoutes::new(|path, _| {
         let body = Bytes::from_static(b"ready\n");
         let response = EndpointResponse { status: http::StatusCode::OK, content_type: "text/plain", body };
         (path == "/health/ready").then(|| Box::pin(std::future::ready(response)) as EndpointFuture)

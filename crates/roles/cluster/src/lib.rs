@@ -66,7 +66,8 @@ pub use router::{MetadataRouter, Router};
 pub use timekeeper::{ClockFile, keep_time};
 pub use view::{ClusterView, ViewWatch};
 pub use vitals::{
-    LargePackets, NodeCondition, NodeVitals, PeerPath, PoolShortage, SurveySummary, TierAccess, UsersFileState, Vitals,
+    LargePackets, NodeCondition, NodeProfile, NodeVitals, PeerPath, PoolShortage, SurveySummary, TierAccess,
+    UsersFileState, Vitals,
 };
 pub use wire::{
     ChannelBinding, JoinFailed, KnownPeers, PeerAddress, PeerLinks, PeerListener, PeerNetwork, PeerOptions, PeerServer,

@@ -42,10 +42,21 @@ pub struct NodeCondition {
     /// paths then carry only probes, as in a partition. Otherwise its heartbeats would keep it the leader of groups that
     /// it cannot serve.
     pub is_withdrawn: bool,
-    /// Further faults, as sentences that name the node and the remedy. Clients without credentials can see them.
+    /// Further faults, as sentences that name the node and the remedy. Every user can see them.
     pub faults: Vec<String>,
     /// The same for those that do not fail its health. Only operators see them.
     pub warnings: Vec<String>,
+    /// `None` for an older version.
+    pub profile: Option<NodeProfile>,
+}
+
+/// What the lists of nodes show in addition to the catalog's row.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeProfile {
+    pub version: String,
+    /// The TLS port for clients, as it is bound.
+    pub tls_address: Option<String>,
+    pub requires_tls: bool,
 }
 
 /// A shared pool that has been short for a while.

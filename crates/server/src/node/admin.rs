@@ -8,7 +8,7 @@ mod report;
 mod survivors;
 mod usage;
 
-pub(super) use report::Reporter;
+pub(super) use report::{Reporter, node_profile};
 pub(super) use survivors::RecoveryParts;
 
 use super::monitor::{Diagnosis, Survey, Surveyor};
@@ -30,7 +30,7 @@ use anabranch_metadata::Metadata;
 use anabranch_runtime::Env;
 use anabranch_types::{GroupId, NodeId, Timestamp};
 use hot_shards::hot_shards;
-use report::{group_status, node_entry};
+use report::{group_status, node_entry, with_profile};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
@@ -98,11 +98,13 @@ impl Operations for NodeOperations {
             let leads = |node: NodeId| leaders.values().filter(|(leader, _)| *leader == node).count();
             // What an unresponsive node leads is unknown, unless every group has a known leader.
             let all_known = leaders.len() + 1 == map.groups().count();
+            let vitals = self.own_metadata.vitals().all(self.this, self.env.clock.monotonic());
             let entry = |node: &anabranch_catalog::Node| {
                 let known = all_known || reports.contains_key(&node.id);
                 let leads = known.then(|| u32::try_from(leads(node.id)).ok()).flatten();
                 let pid = (node.id == self.this).then(std::process::id);
                 let entry = node_entry(node, map, !reports.contains_key(&node.id), usage.get(&node.id));
+                let entry = with_profile(entry, node, self.this, &vitals);
                 NodeEntry { pid, leads, feature_level: Some(self.upgrade.build_level(node)), ..entry }
             };
             Ok(NodeList { nodes: map.nodes().map(entry).collect(), cluster_feature_level: Some(view.feature_level) })

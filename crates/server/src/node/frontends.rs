@@ -226,7 +226,7 @@ impl Frontends {
         let channel_metrics = super::delivery::start(config, &gateway, &reporter, roles);
         let reporter = Arc::new(reporter);
         let status = Arc::clone(&reporter);
-        self.endpoints.set_status(Arc::new(move || status.status().to_json()));
+        self.endpoints.set_status(move || status.status());
 
         let shard_metrics = gateway.shard_metrics();
         let lag_metrics = gateway.lag_metrics();

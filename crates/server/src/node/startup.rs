@@ -1,6 +1,6 @@
 //! The steps of a node's start.
 
-use super::admin::{RecoveryParts, Reporter};
+use super::admin::{RecoveryParts, Reporter, node_profile};
 use super::clock::StoredClock;
 use super::groups::{self, NodeFiles, Stores};
 use super::peers::PeerNet;
@@ -225,6 +225,7 @@ impl Startup<'_> {
         let reporter = Reporter {
             identity: roles.identity,
             bound: self.bound,
+            profile: node_profile(self.config, self.bound),
             metadata: roles.own_metadata.clone(),
             storage: Arc::clone(&roles.storage),
             router: roles.router.clone(),

@@ -13,7 +13,7 @@ use super::peers::PeerTransport;
 use crate::health::Health;
 use crate::metrics;
 use anabranch_catalog::ShardMap;
-use anabranch_cluster::{NodeCondition, UsersFileState};
+use anabranch_cluster::{NodeCondition, NodeProfile, UsersFileState};
 use anabranch_metadata::Metadata;
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_storage::Storage;
@@ -50,6 +50,7 @@ pub(super) struct VitalsWatch {
     diverged: Arc<Mutex<BTreeSet<(GroupId, NodeId)>>>,
     users_file: UsersFileProbe,
     transport: PeerTransport,
+    profile: NodeProfile,
 }
 
 impl VitalsWatch {
@@ -72,6 +73,7 @@ impl VitalsWatch {
             diverged: Arc::clone(&comparer.diverged),
             users_file,
             transport,
+            profile: node.profile.clone(),
         };
         node.env.tasks.spawn_until_stopped("compare_replicas", OnFailure::ShutDown, comparer.run());
         node.env.tasks.spawn_until_stopped("vitals", OnFailure::ShutDown, watch.run(node.env.clone()));
@@ -122,6 +124,7 @@ impl VitalsWatch {
                 users_file: (self.users_file)(now),
                 tier_fault,
                 tier_access,
+                profile: Some(self.profile.clone()),
             };
 
             metrics::disk_slow().set(u8::from(condition.is_disk_slow));

@@ -21,7 +21,7 @@ pub use client::{CallError, fetch_status};
 use crate::args::{Listing, or_default_endpoint, variable};
 use crate::output;
 use crate::profile::{Profile, Site};
-use anabranch_admin_api::{Empty, HotShards, SHARD_HOT};
+use anabranch_admin_api::{Empty, HotShards, NodeStatus, SHARD_HOT};
 use anabranch_client::ClientConfig;
 use clap::{Args, Subcommand};
 use client::AdminClient;
@@ -65,13 +65,7 @@ pub enum ShardCommand {
 pub(crate) async fn run(command: AdminCommand) -> anyhow::Result<()> {
     match command {
         AdminCommand::Status(args) => {
-            // `/status` usually needs no credentials, so invalid ones must not fail the command.
-            let status = match args.client_with(ClientConfig::new(args.urls()?))?.status().await {
-                Err(client::CallError::Rejected { code, .. }) if code == "MissingAuthenticationTokenException" => {
-                    args.client()?.signed_status().await?
-                }
-                status => status?,
-            };
+            let status = status(&args).await?;
             args.print(&status, &text::status_to_text(&status))
         }
         AdminCommand::Health(args) => health::run(args).await,
@@ -84,6 +78,19 @@ pub(crate) async fn run(command: AdminCommand) -> anyhow::Result<()> {
         }
         AdminCommand::Backup(command) => backup::run(&command).await,
         AdminCommand::Upgrade(command) => upgrade::run(command).await,
+    }
+}
+
+/// Signs only if the node hides something, so that invalid credentials still get what is public.
+async fn status(args: &ClientArgs) -> anyhow::Result<NodeStatus> {
+    let signed = async { anyhow::Ok(args.client()?.signed_status().await?) };
+    match args.client_with(ClientConfig::new(args.urls()?))?.status().await {
+        Err(CallError::Rejected { code, .. }) if code == "MissingAuthenticationTokenException" => signed.await,
+        Ok(public) if public.redacted => Ok(signed.await.unwrap_or_else(|error| {
+            output::note(&format!("WARNING: streams, shards and faults are hidden without credentials: {error:#}"));
+            public
+        })),
+        status => Ok(status?),
     }
 }
 

@@ -185,7 +185,7 @@ async fn every_response_carries_ids_date_and_length() {
 
 #[tokio::test]
 async fn a_starting_node_serves_endpoints_and_rejects_calls() {
-    let endpoints = EndpointRoutes::new(|_| {
+    let endpoints = EndpointRoutes::new(|_, _| {
         let ready =
             EndpointResponse { status: http::StatusCode::OK, content_type: "text/plain", body: "ready\n".into() };
         Some(Box::pin(std::future::ready(ready)))

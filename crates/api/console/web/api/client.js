@@ -90,7 +90,7 @@ export const kinesis = (operation, input) => post('kinesis', `Kinesis_20131202.$
 export const dynamodb = (operation, input) => post('dynamodb', `DynamoDB_20120810.${operation}`, input);
 
 /**
- * Only a node with `require_tls` checks the signature.
+ * A server lists its streams and faults only for a valid signature.
  * @returns {Promise<Status>}
  */
 export async function getStatus() {

@@ -192,7 +192,7 @@ const LARGE_BYTES: usize = 5 << 20;
 
 /// A server that returns [`LARGE_BYTES`] at every path.
 fn server_with_large_endpoints() -> Arc<HttpServer> {
-    let endpoints = EndpointRoutes::new(|_| {
+    let endpoints = EndpointRoutes::new(|_, _| {
         let body = Bytes::from(vec![b'.'; LARGE_BYTES]);
         let endpoint = EndpointResponse { status: http::StatusCode::OK, content_type: "text/plain", body };
         Some(Box::pin(std::future::ready(endpoint)) as EndpointFuture)

@@ -18,7 +18,7 @@ const LAST_EVENT: &[u8] = b"the last event";
 
 /// A path such as `/100` returns that many bytes.
 fn sized_responses() -> HttpOptions {
-    let endpoints = EndpointRoutes::new(|path| {
+    let endpoints = EndpointRoutes::new(|path, _| {
         let body = Bytes::from(vec![b'.'; path[1..].parse().ok()?]);
         let response = EndpointResponse { status: http::StatusCode::OK, content_type: "text/plain", body };
         Some(Box::pin(std::future::ready(response)) as EndpointFuture)

@@ -3,6 +3,7 @@
 use super::REPORT_TIMEOUT;
 use super::balancing::balancing;
 use super::usage::{gauge, render_metrics, stored_bytes, stream_entries};
+use crate::config::NodeConfig;
 use crate::data_dir::Identity;
 use crate::health::Health;
 use crate::listeners::Bound;
@@ -10,7 +11,9 @@ use crate::node::monitor::{Diagnosis, DownNodes, Repairs};
 use crate::node::upgrade::Upgrade;
 use anabranch_admin_api::{GroupStatus, NodeEntry, NodeState, NodeStatus, ReplicaEntry, ReplicaState, ShardEntry};
 use anabranch_catalog::{NodeState::ScalingIn, ShardMap};
-use anabranch_cluster::{GroupReport, MemberReport, NodeUsage, Router, UsageDetail, collect_usage};
+use anabranch_cluster::{
+    GroupReport, MemberReport, NodeProfile, NodeUsage, NodeVitals, Router, UsageDetail, collect_usage,
+};
 use anabranch_metadata::Metadata;
 use anabranch_runtime::Env;
 use anabranch_storage::Storage;
@@ -24,6 +27,7 @@ const ROUND_TRIP: &str = "anabranch_peer_round_trip_seconds";
 pub(in crate::node) struct Reporter {
     pub identity: Identity,
     pub bound: Bound,
+    pub profile: NodeProfile,
     pub metadata: Metadata,
     pub storage: Arc<Storage>,
     pub router: Router,
@@ -59,15 +63,20 @@ impl Reporter {
         let readiness = self.health.is_ready();
         let now = self.env.clock.monotonic();
         let diagnosis = Diagnosis::new(self.identity.node, &view.map, self.metadata.vitals(), now);
+        let mut vitals = self.metadata.vitals().all(self.identity.node, now);
+        // The first request can precede the first evaluation.
+        vitals.entry(self.identity.node).or_default().condition.profile = Some(self.profile.clone());
         let entry = |node: &anabranch_catalog::Node| {
             let entry = node_entry(node, &view.map, self.down.lock().contains(&node.id), usage.get(&node.id));
+            let entry = with_profile(entry, node, self.identity.node, &vitals);
             let entry = NodeEntry { feature_level: Some(self.upgrade.build_level(node)), ..entry };
             if node.id != self.identity.node {
                 let micros = diagnosis.round_trip(node.id).and_then(|time| time.as_micros().try_into().ok());
                 return NodeEntry { round_trip_micros: micros, ..entry };
             }
+            // The catalog can still have the port of the previous start.
             let plain = std::iter::once(url("http", &self.bound.plain.to_string(), node));
-            let addresses = plain.chain(self.bound.tls.map(|tls| url("https", &tls.to_string(), node))).collect();
+            let addresses = plain.chain(entry.addresses.iter().skip(1).cloned()).collect();
             // Only this process knows its pid.
             NodeEntry { pid: Some(std::process::id()), addresses, ..entry }
         };
@@ -103,6 +112,7 @@ impl Reporter {
             slow: diagnosis.slow(),
             shards: shards.collect(),
             streams: stream_entries(&view.map, &usage),
+            redacted: false,
         }
     }
 }
@@ -132,6 +142,29 @@ fn url(scheme: &str, address: &str, node: &anabranch_catalog::Node) -> String {
     }
 }
 
+pub(in crate::node) fn node_profile(config: &NodeConfig, bound: Bound) -> NodeProfile {
+    NodeProfile {
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        tls_address: bound.tls.map(|address| address.to_string()),
+        requires_tls: config.require_tls,
+    }
+}
+
+/// Adds what `node` reports in its probes. The plain URL stays first, because the chart's hook of any version probes it.
+pub(super) fn with_profile(
+    mut entry: NodeEntry,
+    node: &anabranch_catalog::Node,
+    this: NodeId,
+    vitals: &BTreeMap<NodeId, NodeVitals>,
+) -> NodeEntry {
+    let profile_of = |node: NodeId| vitals.get(&node)?.condition.profile.as_ref();
+    let profile = profile_of(node.id);
+    entry.version = profile.map(|profile| profile.version.clone());
+    entry.addresses.extend(profile.and_then(|profile| Some(url("https", profile.tls_address.as_ref()?, node))));
+    entry.requires_tls = profile.or(profile_of(this)).is_some_and(|profile| profile.requires_tls);
+    entry
+}
+
 /// Returns the catalog's view of a node. `leads` is unset, because it needs reports from all nodes.
 pub(super) fn node_entry(
     node: &anabranch_catalog::Node,
@@ -150,6 +183,8 @@ pub(super) fn node_entry(
         peer: node.addresses.peer().to_owned(),
         down: is_silent && node.state != anabranch_catalog::NodeState::Lost,
         addresses: vec![url("http", node.addresses.client(), node)],
+        requires_tls: false,
+        version: None,
         state: match node.state {
             anabranch_catalog::NodeState::Active => NodeState::Active,
             anabranch_catalog::NodeState::Draining => NodeState::Draining,

@@ -168,7 +168,7 @@ impl AdminClient {
         self.send(request, |endpoint, body| parse(endpoint, &body)).await
     }
 
-    /// The status of a node with `require_tls`.
+    /// The status with the names that a server shows only to callers with credentials.
     pub async fn signed_status(&self) -> Result<NodeStatus, CallError> {
         self.send(post("/status", "application/json", Bytes::new()), |endpoint, body| parse(endpoint, &body)).await
     }

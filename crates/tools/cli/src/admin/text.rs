@@ -99,6 +99,7 @@ fn nodes_to_text(nodes: &[NodeEntry]) -> String {
         let text = |text: &str| cell(Some(text).filter(|text| !text.is_empty()));
         let roles =
             if node.roles.len() == NodeRoles::ALL.iter().count() { "all".to_owned() } else { node.roles.join(",") };
+        let usable = node.addresses.iter().filter(|url| !node.requires_tls || url.starts_with("https:"));
         [
             node.id.to_string(),
             cell(node.pid),
@@ -111,11 +112,25 @@ fn nodes_to_text(nodes: &[NodeEntry]) -> String {
             text(&node.name),
             text(&roles),
             cell(node.feature_level),
-            node.addresses.join(" "),
+            cell(node.version.as_ref()),
+            text(&Vec::from_iter(usable.map(String::as_str)).join(" ")),
         ]
     };
-    let head =
-        ["NODE", "PID", "STATE", "ZONE", "REPLICAS", "LEADS", "STORED", "FREE", "NAME", "ROLES", "LEVEL", "ADDRESSES"];
+    let head = [
+        "NODE",
+        "PID",
+        "STATE",
+        "ZONE",
+        "REPLICAS",
+        "LEADS",
+        "STORED",
+        "FREE",
+        "NAME",
+        "ROLES",
+        "LEVEL",
+        "VERSION",
+        "ADDRESSES",
+    ];
     table(head, nodes.iter().map(row))
 }
 

@@ -18,7 +18,8 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 /// The credential that the load generator's `sigv4.rs` signs with.
-const CREDENTIAL: &str = "access_key = \"benchaccesskey\"\nsecret_key = \"bench-secret-key\"";
+const ACCESS_KEY: &str = "benchaccesskey";
+const SECRET_KEY: &str = "bench-secret-key";
 const NODES: usize = 3;
 /// Two data groups per node, so that the cluster creates no more during a load.
 const GROUPS: usize = 2 * NODES;
@@ -120,8 +121,8 @@ fn launch(
 fn age(harness: &Harness, deployment: &mut Deployment, system: System, binary: &Path) -> anyhow::Result<()> {
     launch(harness, deployment, system, binary, &[SMALL_FLUSHES])?;
     deployment.run("stream")?;
-    deployment.wait_until("the status lists the stream", START_TIMEOUT, |node| groups_with_shards(node) > 0)?;
-    let groups = groups_with_shards(deployment.addresses[0]).max(1);
+    deployment.wait_until("the status lists the stream", START_TIMEOUT, |node| groups_with_shards(binary, node) > 0)?;
+    let groups = groups_with_shards(binary, deployment.addresses[0]).max(1);
     let stores = deployment.data.join("node-1/groups");
     let wanted = groups * if harness.options.trial { 3 } else { AGED_FILES_PER_GROUP };
     let deadline = Instant::now() + START_TIMEOUT;
@@ -144,8 +145,13 @@ fn sst_files(path: &Path) -> usize {
     file_sizes(path, "sst").len()
 }
 
-fn groups_with_shards(node: SocketAddr) -> usize {
-    let status = status(node);
+/// Only a signed request gets the shards.
+fn groups_with_shards(binary: &Path, node: SocketAddr) -> usize {
+    let mut command = Command::new(binary);
+    command.env_clear().envs([("AWS_ACCESS_KEY_ID", ACCESS_KEY), ("AWS_SECRET_ACCESS_KEY", SECRET_KEY)]);
+    command.args(["status", "--output", "json", "--endpoint", &format!("http://{node}")]);
+    let printed = workspace::stdout_of(&mut command).unwrap_or_default();
+    let status: Value = serde_json::from_str(&printed).unwrap_or_default();
     let shards = status["shards"].as_array().into_iter().flatten();
     shards.filter_map(|shard| shard["group"].as_u64()).collect::<BTreeSet<_>>().len()
 }
@@ -173,12 +179,12 @@ fn config(harness: &Harness, deployment: &Deployment, system: System, index: usi
     };
     format!(
         "data_dir = {data:?}\nlisten = \"{listen}\"\nlimits = \"{limits}\"\ncall_limits = \"off\"\n\
-         groups = {groups}\n{tls}\n[[credentials]]\n{CREDENTIAL}\n\n\
+         groups = {groups}\n{tls}\n[[credentials]]\naccess_key = {ACCESS_KEY:?}\nsecret_key = {SECRET_KEY:?}\n\n\
          [encryption]\nkey_file = {key_file:?}\n\n[cluster]\n{cluster}\n"
     )
 }
 
-/// The node's `/status`, or null while it has none.
+/// The node's redacted `/status`, or null while it has none.
 fn status(node: SocketAddr) -> Value {
     metrics::get(node, "/status").ok().and_then(|body| serde_json::from_str(&body).ok()).unwrap_or_default()
 }

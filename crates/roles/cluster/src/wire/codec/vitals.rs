@@ -1,7 +1,8 @@
 //! The response to a probe.
 
 use crate::vitals::{
-    LargePackets, NodeCondition, NodeVitals, PeerPath, PoolShortage, SurveySummary, TierAccess, UsersFileState,
+    LargePackets, NodeCondition, NodeProfile, NodeVitals, PeerPath, PoolShortage, SurveySummary, TierAccess,
+    UsersFileState,
 };
 use anabranch_proto::peer::v1 as proto;
 use anabranch_types::{GroupId, NodeId};
@@ -51,6 +52,11 @@ impl From<NodeVitals> for proto::ProbeReply {
             is_withdrawn: condition.is_withdrawn,
             faults: condition.faults,
             warnings: condition.warnings,
+            profile: condition.profile.map(|NodeProfile { version, tls_address, requires_tls }| proto::NodeProfile {
+                version,
+                tls_address,
+                requires_tls,
+            }),
             diverged: diverged.map(|(group, node)| proto::DivergedReplica { group: group.0, node: node.0 }).collect(),
             paths: paths.collect(),
             sync_micros: condition.sync_latency.map(micros),
@@ -103,6 +109,11 @@ impl From<proto::ProbeReply> for NodeVitals {
             is_withdrawn: reply.is_withdrawn,
             faults: reply.faults,
             warnings: reply.warnings,
+            profile: reply.profile.map(|proto::NodeProfile { version, tls_address, requires_tls }| NodeProfile {
+                version,
+                tls_address,
+                requires_tls,
+            }),
             tier_fault: reply.tier_fault,
             tier_access,
             stalled_groups: reply.stalled_groups.into_iter().map(GroupId).collect(),
@@ -142,7 +153,7 @@ mod tests {
             diverged: BTreeSet<(u32, u64)>,
             survey: Option<(BTreeSet<u64>, u64, u64, Vec<String>)>,
             users: Option<(u64, u64, bool)>,
-            tier_fault: Option<String>,
+            (tier_fault, profile) in any::<(Option<String>, Option<(String, Option<String>, bool)>)>(),
             tier_access in 0..=4,
         ) {
             let paths = paths.into_iter().map(|(node, (round_trip_micros, lasted_micros, relay))| {
@@ -159,10 +170,13 @@ mod tests {
             let shortages = shortages.into_iter().map(|(pool, is_exhausted, largest_holder)| {
                 proto::PoolShortage { pool, is_exhausted, largest_holder }
             });
+            let profile = profile.map(|(version, tls_address, requires_tls)| {
+                proto::NodeProfile { version, tls_address, requires_tls }
+            });
             let reply = proto::ProbeReply {
                 paths, sync_micros, is_disk_slow, is_memory_exhausted, stalled_groups, users_file, survey, tier_fault,
                 diverged: diverged.into_iter().map(|(group, node)| proto::DivergedReplica { group, node }).collect(),
-                tier_access, is_withdrawn, faults, warnings,
+                tier_access, is_withdrawn, faults, warnings, profile,
                 shortages: shortages.collect(),
                 padding: Default::default(),
             };

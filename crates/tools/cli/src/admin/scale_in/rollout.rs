@@ -47,7 +47,7 @@ async fn layout(client: &AdminClient) -> Result<(Vec<NodeEntry>, Vec<GroupStatus
     match tokio::try_join!(client.call(NODE_LIST, &Empty {}), client.call(GROUP_LIST, &Empty {})) {
         Ok((NodeList { nodes, .. }, GroupList { groups })) => Ok((nodes, groups)),
         Err(error) if error.is_retryable() => Err(error),
-        // The release may change the keys. `/status` needs none, but has only the groups of one node.
+        // The release may change the keys. The redacted `/status` needs none, but has only the groups of one node.
         Err(_) => {
             let status = client.without_credentials()?.status().await?;
             Ok((status.nodes, status.groups))

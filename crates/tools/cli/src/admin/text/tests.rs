@@ -15,6 +15,7 @@ fn node(id: u64, state: NodeState, replicas: Option<u32>, leads: Option<u32>) ->
         feature_level: Some(if id == 1 { 11 } else { 8 }),
         pid: (id == 1).then_some(42),
         addresses,
+        version: (id == 1).then(|| "0.2.0".to_owned()),
         state,
         replicas,
         leads,
@@ -57,6 +58,7 @@ fn status() -> NodeStatus {
         slow: Vec::new(),
         shards: vec![shard(0), shard(1)],
         streams: vec![stream("orders", Some(3 << 29))],
+        redacted: false,
     }
 }
 
@@ -66,8 +68,8 @@ fn the_status_has_one_aligned_row_per_group() {
 cluster 00ff00ff00ff00ff00ff00ff00ff00ff, feature level 8
 node 1 is not ready (disk: nearly full), up 1d 2h, version 0.2.0
 
-NODE  PID  STATE   ZONE  REPLICAS  LEADS  STORED  FREE     NAME   ROLES    LEVEL  ADDRESSES
-1     42   active  -     2         -      1.5GiB  20.0GiB  pod-0  storage  11     http://127.0.0.1:4567
+NODE  PID  STATE   ZONE  REPLICAS  LEADS  STORED  FREE     NAME   ROLES    LEVEL  VERSION  ADDRESSES
+1     42   active  -     2         -      1.5GiB  20.0GiB  pod-0  storage  11     0.2.0    http://127.0.0.1:4567
 
 GROUP    LEADER  TERM  APPLIED  FLUSHED  SHARDS  REPLICAS  STATE
 catalog  1       3     120      -        0       7@1       running
@@ -91,10 +93,10 @@ fn the_node_table_shows_the_progress_of_a_drain() {
     let nodes =
         [zoned, node(2, NodeState::Draining, Some(4), Some(0)), node(3, NodeState::Decommissioning, Some(1), Some(0))];
     let expected = "\
-NODE  PID  STATE            ZONE    REPLICAS  LEADS  STORED  FREE     NAME   ROLES    LEVEL  ADDRESSES
-1     42   draining         rack-1  4         2      1.5GiB  20.0GiB  pod-0  storage  11     http://127.0.0.1:4567
-2     -    drained          -       4         0      -       -        pod-1  storage  8      http://127.0.0.1:4577
-3     -    decommissioning  -       1         0      -       -        pod-2  storage  8      http://127.0.0.1:4587
+NODE  PID  STATE            ZONE    REPLICAS  LEADS  STORED  FREE     NAME   ROLES    LEVEL  VERSION  ADDRESSES
+1     42   draining         rack-1  4         2      1.5GiB  20.0GiB  pod-0  storage  11     0.2.0    http://127.0.0.1:4567
+2     -    drained          -       4         0      -       -        pod-1  storage  8      -        http://127.0.0.1:4577
+3     -    decommissioning  -       1         0      -       -        pod-2  storage  8      -        http://127.0.0.1:4587
 ";
     assert_eq!(nodes_to_text(&nodes), expected);
 }
@@ -102,14 +104,14 @@ NODE  PID  STATE            ZONE    REPLICAS  LEADS  STORED  FREE     NAME   ROL
 #[test]
 fn the_node_list_ends_with_the_feature_level_of_the_cluster() {
     let text = node_list_to_text(&NodeList { nodes: status().nodes, cluster_feature_level: Some(8) });
-    assert!(text.ends_with("  11     http://127.0.0.1:4567\n\nthe cluster uses feature level 8\n"), "{text}");
+    assert!(text.ends_with("  11     0.2.0    http://127.0.0.1:4567\n\nthe cluster uses feature level 8\n"), "{text}");
 }
 
 #[test]
 fn no_feature_level_is_shown_if_an_older_node_reports_none() {
     let json = r#"{"nodes": [{"id": 1, "pid": 7, "addresses": ["http://a:1"], "state": "active", "zone": ""}]}"#;
     let text = node_list_to_text(&serde_json::from_str(json).expect("the new fields are optional"));
-    assert!(text.ends_with("  -      http://a:1\n"), "{text}");
+    assert!(text.ends_with("  -      -        http://a:1\n"), "{text}");
     assert!(!status_to_text(&NodeStatus { cluster_feature_level: None, ..status() }).contains("feature level"));
 }
 
