@@ -231,6 +231,7 @@ impl DevArgs {
             key_file: KeyFileChoice::CreateIfMissing(self.cluster.key_file),
             compresses_before_encryption: false,
             zone: self.cluster.zone,
+            machine: String::new(),
             listed_peers: Vec::new(),
             roles: NodeRoles::ALL,
             name: default_name(),

@@ -123,6 +123,8 @@ pub struct NodeConfig {
     pub compresses_before_encryption: bool,
     /// The node's failure domain, such as a rack. Empty if not set.
     pub zone: String,
+    /// The failure domain if there is no zone. Empty if not set.
+    pub machine: String,
     /// What the node does.
     pub roles: NodeRoles,
     /// What people call the node.

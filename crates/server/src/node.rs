@@ -19,6 +19,7 @@ mod join;
 mod keys;
 mod log;
 mod log_witness;
+mod machine;
 mod membership_watch;
 mod memory;
 mod monitor;

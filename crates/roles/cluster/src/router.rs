@@ -159,7 +159,7 @@ where
 
     fn in_zone(&self, group: GroupId, leader: NodeId) -> Option<NodeId> {
         let view = self.view.load();
-        let zone = &view.map.node(self.this).filter(|this| !this.zone.is_empty())?.zone;
+        let zone = &view.map.node(self.this).filter(|this| !this.zone.is_empty() && !this.zone.is_machine())?.zone;
         if view.feature_level < ZONE_READS_LEVEL || view.map.node(leader)?.zone == *zone {
             return None;
         }

@@ -20,6 +20,7 @@ pub(super) struct ClusterFile {
     pub(super) peer_listen: Option<SocketAddr>,
     pub(super) advertise_peer: Option<HostPort>,
     pub(super) zone: String,
+    pub(super) machine: String,
     #[serde(deserialize_with = "super::file::parsed")]
     pub(super) name: Option<NodeName>,
     pub(super) rejoin_when_removed: bool,

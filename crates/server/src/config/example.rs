@@ -89,6 +89,8 @@ secret_key = "replace-this-secret"
 # encrypt = true
 # The node's failure domain. The replicas of a group are spread across zones.
 # zone = "rack-1"
+# Without a zone, nodes with the same machine count as one failure domain.
+# machine = "host-1"
 # What `anabranch node ls` calls this node. Defaults to the host name.
 # name = "node-1"
 # If the cluster has removed this node, join as a new node at the next start. Old records are set aside.

@@ -209,6 +209,7 @@ impl FileConfig {
             key_file: self.encryption.key_file.map_or(KeyFileChoice::None, KeyFileChoice::Given),
             compresses_before_encryption: self.encryption.compress,
             zone: self.cluster.zone,
+            machine: self.cluster.machine,
             roles,
             name: self.cluster.name.unwrap_or_else(super::default_name),
             rejoin_when_removed: self.cluster.rejoin_when_removed,

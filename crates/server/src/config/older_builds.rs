@@ -47,7 +47,7 @@ const CONFIGURATION_KEYS: &Keys = &[
     (27, "cluster", "connection_lifetime_seconds"),
     (29, "", "kcl_event_interval_ms"),
     (29, "encryption", "compress"),
-    (30, "cluster", "encrypt"),
+    (30, "cluster", "encrypt machine"),
 ];
 
 const USERS_KEYS: &Keys = &[

@@ -4,13 +4,14 @@ use super::admin::{NodeOperations, RecoveryParts, Reporter};
 use super::erasure::Eraser;
 use super::error::StartError;
 use super::groups::NodeFiles;
+use super::machine;
 use super::monitor::{Monitor, Readiness, Surveyor};
 use super::peers::PeerNet;
 use super::upgrade::Upgrade;
 use crate::config::{NodeConfig, ShardLimits};
 use crate::data_dir::Identity;
 use anabranch_backup::BackupService;
-use anabranch_catalog::{LabelNode, NodeLimits, SetNodeLimits, Zone};
+use anabranch_catalog::{DescribeNode, FEATURE_LEVEL, LabelNode, NodeLimits, SetNodeLimits};
 use anabranch_cluster::{JoinNode, MetadataNode, MetadataRouter, Router, StorageNode, ViewWatch, reconcile_members};
 use anabranch_gateway::{AuthorizedGateway, Gateway};
 use anabranch_kms::Kms;
@@ -83,11 +84,18 @@ impl Roles {
     pub async fn announce(&self, config: &NodeConfig, upgrade: &Arc<Upgrade>) -> Result<(), StartError> {
         let env = &self.env;
         let Identity { node, incarnation, .. } = self.identity;
-        let zone = Zone::new(&config.zone)?;
         let label = LabelNode { node, incarnation, roles: config.roles, name: config.name.clone() };
         let labelling = announce_label(self.metadata.clone(), label, self.view.clone(), env.clone());
         env.tasks.spawn_until_stopped("announce-label", OnFailure::ShutDown, labelling);
 
+        let zone = machine::zone_at(FEATURE_LEVEL, config)?;
+        if zone.is_machine() {
+            let command = DescribeNode { node, incarnation, zone };
+            let keeping = machine::keep_recorded(command, self.metadata.clone(), self.view.clone(), env.clone());
+            env.tasks.spawn_until_stopped("announce-machine", OnFailure::ShutDown, keeping);
+        }
+
+        let zone = machine::zone_at(self.view.load().feature_level, config)?;
         let announcing = Arc::clone(upgrade).announce(zone, self.net.served.upgrade.clone());
         let is_alone = self.own_metadata.group().is_alone().await;
         if is_alone {

@@ -65,6 +65,9 @@ pub struct Zone(String);
 pub struct InvalidZone;
 
 impl Zone {
+    /// Begins the zone of a node that knows only its machine. A configured zone has no colon.
+    pub const MACHINE_PREFIX: &str = "machine:";
+
     /// An empty name means no zone.
     ///
     /// # Errors
@@ -78,6 +81,10 @@ impl Zone {
 
     pub fn as_str(&self) -> &str {
         &self.0
+    }
+
+    pub fn is_machine(&self) -> bool {
+        self.0.starts_with(Zone::MACHINE_PREFIX)
     }
 
     /// Whether no zone is set.

@@ -32,11 +32,19 @@ impl<'a> Survey<'a> {
     }
 
     /// The moves that spread groups over more zones.
+    ///
+    /// Groups leave a shared machine one at a time. An upgrade or a rescheduled pod causes those moves, so no operator
+    /// has chosen their time.
     pub fn zone_steps(&mut self) -> Vec<Step> {
+        let was_moving = self.is_moving();
         let mut steps = Vec::new();
         for group in self.movable_groups().collect::<Vec<_>>() {
             let Some((from, candidates)) = self.crowded(group) else { continue };
             self.planned.insert(group.id);
+            let shares_machine = self.map.node(from).is_some_and(|node| node.zone.is_machine());
+            if shares_machine && (was_moving || !steps.is_empty()) {
+                continue;
+            }
             let ready: Vec<NodeId> = candidates.into_iter().filter(|node| !self.is_busy(*node)).collect();
             if let Some(node) = self.best(group.id, &self.spread(&self.kept(group)), &ready) {
                 self.will_receive(group.id, node);

@@ -34,6 +34,24 @@ fn grown(zones: &[&str]) -> Cluster {
 }
 
 #[test]
+fn groups_leave_a_shared_machine_one_at_a_time() {
+    let mut cluster = settled(6, 12);
+    for (node, machine) in (1..).zip(["a", "a", "b", "b", "c", "c"]) {
+        cluster.world.set_zone(node, &format!("{}{machine}", Zone::MACHINE_PREFIX));
+    }
+    assert!(cluster.with_zone_majority().len() > 3);
+    for _ in 0..1_000 {
+        let crowded = cluster.with_zone_majority();
+        let (steps, reports) = (cluster.plan(), cluster.reports());
+        cluster.advance(steps, reports);
+        let map = cluster.map();
+        let moving = map.data_groups().filter(|group| crowded.contains(&group.id) && group.changing().is_some());
+        assert!(moving.count() <= 1);
+    }
+    assert_eq!(cluster.with_zone_majority(), BTreeSet::new());
+}
+
+#[test]
 fn a_vote_moves_to_a_third_zone_by_a_promotion_and_then_a_demotion() {
     let mut cluster = grown(&["a", "a", "b", "a", "c"]);
     let (group, catalog) = (GroupId::METADATA, cluster.world.group(0));
