@@ -61,6 +61,7 @@ LABEL org.opencontainers.image.title="Anabranch" \
 ENV PATH=/usr/local/bin
 USER 65532:65532
 WORKDIR /var/lib/anabranch
+VOLUME /var/lib/anabranch
 EXPOSE 4567 4568 4569
 ENTRYPOINT ["anabranch"]
 CMD ["server"]

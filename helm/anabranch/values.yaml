@@ -76,13 +76,14 @@ tls:
   clientName: ""
   # true if the system's authorities trust it, so that its Secret needs no ca.crt.
   clientIsPublic: false
-  # TLS between nodes: disabled, accept, prefer or require.
+  # Whether nodes use the certificate among themselves: accept, prefer or require. "disabled" turns all encryption
+  # between nodes off, for a service mesh.
   peerMode: require
 
 service:
   type: ClusterIP
-  # false leaves only the TLS port.
-  plaintext: true
+  # false leaves only the TLS port. null is false for a LoadBalancer, and true for the other types.
+  plaintext: null
   loadBalancerSourceRanges: []
   externalTrafficPolicy: ""
   loadBalancerClass: ""

@@ -28,9 +28,15 @@
 {{ include "anabranch.name" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end -}}
 
+{{/* Not empty if the clients' Service has the plaintext port. A load balancer has it only on request. */}}
+{{- define "anabranch.publishesPlaintext" -}}
+{{- $choice := .Values.service.plaintext -}}
+{{- if ternary $choice (ne .Values.service.type "LoadBalancer") (kindIs "bool" $choice) }}true{{ end -}}
+{{- end -}}
+
 {{/* The Service that has the gateways' plaintext port. */}}
 {{- define "anabranch.plaintextService" -}}
-{{ include "anabranch.name" . }}{{ if not (dig "plaintext" true .Values.service) }}-internal{{ end }}
+{{ include "anabranch.name" . }}{{ if not (include "anabranch.publishesPlaintext" .) }}-internal{{ end }}
 {{- end -}}
 
 {{- define "anabranch.plaintextHost" -}}

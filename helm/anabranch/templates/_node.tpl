@@ -97,6 +97,13 @@ spec:
         {{- /* Empty unless Kubernetes copies the zone label from its node to the pod. */}}
         - name: ANABRANCH_SERVER_CLUSTER_ZONE
           valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+        {{- /* Variables, because an image before 0.8.0 ignores them but would reject the keys. */}}
+        - name: ANABRANCH_SERVER_CLUSTER_MACHINE
+          valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+        {{- if eq $root.Values.tls.peerMode "disabled" }}
+        - name: ANABRANCH_SERVER_CLUSTER_ENCRYPT
+          value: "false"
+        {{- end }}
         {{- /* A variable, because an image before 0.3.0 ignores it but would reject the key. */}}
         {{- if not (kindIs "invalid" $root.Values.upgradeWaitSeconds) }}
         - name: ANABRANCH_SERVER_CLUSTER_UPGRADE_WAIT_SECONDS

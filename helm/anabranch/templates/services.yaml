@@ -1,6 +1,6 @@
 {{- $component := ternary "gateway" "node" (eq .Values.topology "separate") -}}
 {{- $selector := include "anabranch.componentSelector" (dict "root" . "component" $component) -}}
-{{- $hasPlaintext := dig "plaintext" true .Values.service -}}
+{{- $hasPlaintext := include "anabranch.publishesPlaintext" . -}}
 apiVersion: v1
 kind: Service
 metadata:

@@ -58,9 +58,14 @@ def the_image_has_its_licences_and_is_labelled_with_its_version(docker, image, t
     try:
         docker("cp", f"{container}:/usr/share/doc/anabranch/.", tmp_path)
     finally:
-        docker("rm", container)
+        docker("rm", "--volumes", container)
     for file in LICENCES:
         assert (tmp_path / file).read_text() == (programs.ROOT / file).read_text()
+
+
+def the_data_directory_of_the_image_is_a_volume(docker, image):
+    volumes = json.loads(docker("image", "inspect", "--format", "{{json .Config.Volumes}}", image).stdout)
+    assert list(volumes) == ["/var/lib/anabranch"]
 
 
 def the_compose_cluster_serves_a_record_and_keeps_it_in_its_volumes(docker, image):
