@@ -10,12 +10,19 @@ from cluster import Member
 SECRET = "what all nodes know and nobody else does"
 
 
+def secret_file(cluster):
+    """Without a secret, a server admits no other node."""
+    file = cluster.directory / "secret"
+    if not file.exists():
+        file.write_text(SECRET)
+    return file
+
+
 def of_one_list(cluster, addresses):
     """A node for each number of the list, not started; `addresses` are where clients and where nodes reach it,
     and what its command begins with."""
     listed = ", ".join(f'{{ id = {number}, peer = "{peer}" }}' for number, (_, peer, _) in addresses.items())
-    secret = cluster.directory / "secret"
-    secret.write_text(SECRET)
+    secret = secret_file(cluster)
     members = {}
     for number, (listen, peer, prefix) in addresses.items():
         name = f"server-{number}"

@@ -230,7 +230,7 @@ data_dir = "{tmp_path / name}"
 listen = "{free_address()}"
 encryption.key_file = "{cluster.key_file}"
 credentials = [{{ access_key = "{clients.ACCESS_KEY}", secret_key = "{clients.SECRET_KEY}" }}]
-cluster = {{ peer_listen = "{peer}", advertise_peer = "{advertised}" }}
+cluster = {{ peer_listen = "{peer}", advertise_peer = "{advertised}", secret_file = "{servers.secret_file(cluster)}" }}
 """)
             member = Member(
                 [binary(), "server", "--config", config, *options], tmp_path / name, cluster.log, advertised

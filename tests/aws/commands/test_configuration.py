@@ -225,10 +225,9 @@ def nodes_share_one_list_that_need_not_name_them_and_a_bom_in_a_secret_is_ignore
     assert len({each.status()["cluster"] for each in members}) == 1
 
 
-@pytest.mark.parametrize("secret", [{}, {"ANABRANCH_SECRET": SECRET}], ids=["without a secret", "with a secret"])
-def a_node_that_lost_its_disk_creates_no_second_cluster_while_members_call_it(run, member, secret):
+def a_node_that_lost_its_disk_creates_no_second_cluster_while_members_call_it(run, member):
     peers = [free_address() for _ in range(3)]
-    variables = [_peer_variables(number, peer) | secret for number, peer in enumerate(peers)]
+    variables = [_peer_variables(number, peer) | {"ANABRANCH_SECRET": SECRET} for number, peer in enumerate(peers)]
     first = member("server", **variables[0])
     # Nodes that wait to join do not count as members.
     _start_together([first, *(member("server", "--join", peers[0], **own) for own in variables[1:])])

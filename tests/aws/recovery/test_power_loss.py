@@ -16,6 +16,7 @@ import disks
 import pytest
 import queue_client
 import reading
+import servers
 import syncs
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
@@ -151,7 +152,7 @@ listen = "{free_address()}"
 limits = "off"
 groups = 2
 credentials = [{{ access_key = "{clients.ACCESS_KEY}", secret_key = "{clients.SECRET_KEY}" }}]
-cluster = {{ {membership} }}
+cluster = {{ {membership}, secret_file = "{servers.secret_file(self.cluster)}" }}
 encryption.key_file = "{self.cluster.key_file}"
 memory.memtable_bytes = {8 << 20}
 storage.bucket_bytes = {2 << 20}

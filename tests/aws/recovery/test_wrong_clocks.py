@@ -8,6 +8,7 @@ from types import SimpleNamespace
 import clients
 import pytest
 import reading
+import servers
 from clocks import confirm_clock, shifted_clock
 from cluster import Member, free_address, page, wait_until
 from data_commands import Commands
@@ -40,7 +41,7 @@ data_dir = "{data}"
 listen = "{free_address()}"
 limits = "off"
 credentials = [{{ access_key = "{clients.ACCESS_KEY}", secret_key = "{clients.SECRET_KEY}" }}]
-cluster = {{ peer_listen = "{peer}", {origin} }}
+cluster = {{ peer_listen = "{peer}", secret_file = "{servers.secret_file(cluster)}", {origin} }}
 telemetry = {{ log_filter = "{LOGS_EXPIRY["ANABRANCH_LOG_FILTER"]}" }}
 """)
     place = SimpleNamespace(environment=environment)

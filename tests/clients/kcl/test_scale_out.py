@@ -17,6 +17,7 @@ import clients
 import grpc
 import operators
 import pytest
+import servers
 from applications import KCL, Application, java
 from archive import Store, create_channel
 from cluster import Member, free_address, wait_until
@@ -111,7 +112,7 @@ data_dir = "{data}"
 listen = "{free_address()}"
 limits = "off"
 credentials = [{{ access_key = "{clients.ACCESS_KEY}", secret_key = "{clients.SECRET_KEY}" }}]
-cluster = {{ peer_listen = "{peer}", {origin}{self.timing} }}
+cluster = {{ peer_listen = "{peer}", secret_file = "{servers.secret_file(cluster)}", {origin}{self.timing} }}
 channels = {{ buckets = ["lake"], endpoint = "{endpoint}", access_key = "STOREKEY", secret_key = "store-secret" }}
 memory = {{ budget_bytes = {384 << 20} }}
 """)

@@ -13,6 +13,7 @@ import clients
 import disks
 import pytest
 import seaweed
+import servers
 from applications import KCL, Application, java
 from archive import Store, create_channel
 from cluster import Member, free_address, wait_until
@@ -63,7 +64,7 @@ listen = "{free_address()}"
 limits = "off"
 credentials = [{{ access_key = "{clients.ACCESS_KEY}", secret_key = "{clients.SECRET_KEY}" }}]
 log = {{ segment_bytes = {48 << 20}, quota_bytes = {64 << 20} }}
-cluster = {{ peer_listen = "{peer}", {origin} }}
+cluster = {{ peer_listen = "{peer}", secret_file = "{servers.secret_file(cluster)}", {origin} }}
 channels = {{ buckets = ["lake"], endpoint = "{lake.variables["ANABRANCH_S3_ENDPOINT"]}", {keys} }}
 tier = {{ location = "s3://{seaweed.BUCKET}/tier", endpoint = "{tier.endpoint}", {keys} }}
 """)

@@ -20,6 +20,7 @@ use std::time::{Duration, Instant};
 /// The credential that the load generator's `sigv4.rs` signs with.
 const ACCESS_KEY: &str = "benchaccesskey";
 const SECRET_KEY: &str = "bench-secret-key";
+const CLUSTER_SECRET: &str = "what the nodes of a benchmark share";
 const NODES: usize = 3;
 /// Two data groups per node, so that the cluster creates no more during a load.
 const GROUPS: usize = 2 * NODES;
@@ -99,6 +100,7 @@ fn launch(
         // The proxy finds a node's process by its peer address on the command line.
         let name = deployment.peers[index].to_string();
         let mut node = Command::new(binary);
+        node.env("ANABRANCH_SECRET", CLUSTER_SECRET);
         deployment.spawn(node.arg0(name).args(["server", "--config"]).arg(config).envs(variables.iter().copied()))?;
     }
     deployment.wait_until("it is ready", START_TIMEOUT, |node| status(node)["ready"] == true)?;
