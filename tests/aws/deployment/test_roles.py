@@ -23,6 +23,7 @@ class Fleet:
         self.cluster = cluster
         self.peers = {name: clusters.free_address() for name in listed}
         self.nodes = {}
+        (cluster.directory / "secret").write_text(servers.SECRET)
         servers.start(cluster, [self.configure(name, roles) for name, roles in listed.items()])
 
     def configure(self, name, roles):
@@ -41,6 +42,7 @@ credentials = [{{ access_key = "{clients.ACCESS_KEY}", secret_key = "{clients.SE
 [cluster]
 name = "{name}"
 peer_listen = "{peer}"
+secret_file = "{directory / "secret"}"
 rejoin_when_removed = {"false" if roles == "gateway" else "true"}
 {place}
 """)
