@@ -326,7 +326,11 @@ mod tests {
         let expired = |hours: &[u64]| {
             let times = hours.iter().map(|hour| Timestamp::from_millis(hour * 3_600_000));
             let backup = |created| {
-                ("id", Backup { cluster: 1, created, is_corrupt: false, has_gaps: false, refers_to_tier: false })
+                let (cluster, generation) = (1, 0);
+                (
+                    "id",
+                    Backup { cluster, generation, created, is_corrupt: false, has_gaps: false, refers_to_tier: false },
+                )
             };
             let backups: Vec<_> = times.map(backup).collect();
             let keep = Keep { count: None, duration: Some(Duration::from_secs(48 * 3_600)) };

@@ -42,7 +42,11 @@ const NODE_COLUMNS = [
   { title: 'Node', cell: node => html`<b class="whole">Node ${node.id}</b><small>${node.name}</small>` },
   { title: 'State', cell: nodeState },
   { title: 'Zone', cell: node => node.zone || '–' },
-  { title: 'Address', style: 'wide muted', cell: node => html`<code>${node.addresses[node.requires_tls ? 1 : 0] ?? ''}</code>` },
+  {
+    title: 'Address',
+    style: 'wide muted',
+    cell: node => html`<code>${node.addresses[node.requires_tls ? 1 : 0] ?? ''}</code>`,
+  },
   { title: 'Roles', style: 'wide muted', cell: node => node.roles.map(label).join(', ') },
   { title: 'Replicas', style: 'number wide', cell: node => count(node.replicas) },
   { title: 'Round trip', style: 'number wide', cell: roundTrip },

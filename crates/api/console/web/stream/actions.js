@@ -103,7 +103,8 @@ function RetentionFields({ stream, current }) {
 export function ChangeRetention({ summary: { StreamName, RetentionPeriodHours: current } }) {
   /** @param {Record<string, string>} values */
   async function run({ hours, isConfirmed }) {
-    const latest = (await kinesis('DescribeStreamSummary', { StreamName })).StreamDescriptionSummary.RetentionPeriodHours;
+    const described = await kinesis('DescribeStreamSummary', { StreamName });
+    const latest = described.StreamDescriptionSummary.RetentionPeriodHours;
     if (Number(hours) < latest && !isConfirmed) {
       refresh();
       throw new Error(`${StreamName} now keeps records for ${plural(latest, 'hour')}. Confirm the shorter period.`);

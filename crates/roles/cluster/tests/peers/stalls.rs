@@ -2,7 +2,7 @@
 
 use crate::fakes::{Echo, Stuck, echoed, peer, serving};
 use crate::net::{Book, Node, TIMEOUT, identity, pair, pair_with, soon};
-use anabranch_cluster::{PeerListener, PeerOptions, PeerServer, PeerServices, PeerStream, Peers};
+use anabranch_cluster::{PeerListener, PeerOptions, PeerServer, PeerServices, Peers};
 use anabranch_consensus::{AppendMessage, MessageKind, Peer, Transport, TransportError};
 use anabranch_runtime::Env;
 use anabranch_types::NodeId;
