@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! LOCK            locked with flock(2) while in use; contains the pid, and marks an ephemeral directory
-//! identity.toml   written once, before any data
+//! identity.toml   written before any data
 //! joining.toml    the incarnation of a node that is joining; removed once it has an identity
 //! bootstrapped    an empty marker: the node has had the catalog, so a missing catalog means data loss
 //! restored-ID/    the old files of a restored gateway or a removed node, which has joined again

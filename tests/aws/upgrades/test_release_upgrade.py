@@ -158,10 +158,8 @@ def _assert_no_rollback(cluster, member, release):
     member.stop()
     rollback = programs.run(release, *member.start_command[1:], check=False, env=nodes.clean_environment())
     member.start()
-    # The cluster rejects its level, or it finds an entry or a row that it cannot decode.
     assert rollback.returncode == 1, rollback
-    cause = rollback.stderr.splitlines()[-1]
-    assert re.search("feature level|kind|version|row key .* is unknown", cause), rollback.stderr
+    assert "upgrade Anabranch" in rollback.stderr.splitlines()[-1], rollback.stderr
     cluster.wait_settled()
 
 

@@ -1,4 +1,4 @@
-//! The identity of a data directory. It is written once and read at every start.
+//! The identity of a data directory. It never changes, and is read at every start.
 //!
 //! ```text
 //! format = 2                  the version of this file and of the directory layout (D15)
@@ -7,7 +7,8 @@
 //! incarnation = "<32 hex>"    random, unique to this directory (D14)
 //! metadata_replica = 17       the node's replica of the catalog
 //! ```
-//! A cluster's first node has replica 1. It writes format 1, which has no `metadata_replica`.
+//! A cluster's first node has replica 1. It writes format 1, which has no `metadata_replica`. Format 3 has the fields of
+//! format 2, and replaces both once the cluster rejects plaintext.
 //!
 //! A joining node saves its incarnation in a separate file before it sends the request. The cluster then recognizes a
 //! retry after a crash.
@@ -22,7 +23,9 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 /// The newest format that this build reads.
-pub const FORMAT_VERSION: u64 = 2;
+pub const FORMAT_VERSION: u64 = 3;
+/// The format of a node that joins.
+const FORMAT_JOINER: u64 = 2;
 /// The format of a cluster's first node, without `metadata_replica`.
 const FORMAT_FOUNDER: u64 = 1;
 
@@ -89,14 +92,25 @@ impl Identity {
         self.metadata_replica == Catalog::FIRST_METADATA_REPLICA
     }
 
-    fn to_text(self) -> String {
-        let (format, replica) = if self.is_founder() {
-            (FORMAT_FOUNDER, String::new())
-        } else {
-            (FORMAT_VERSION, format!("metadata_replica = {}\n", self.metadata_replica))
+    /// Rewrites the file in `directory` in the newest format, so that an older build exits when it starts there.
+    ///
+    /// # Errors
+    /// If the file cannot be written. It is then unchanged.
+    pub fn exclude_older_builds(self, directory: &Path) -> Result<(), DataDirError> {
+        let text = self.to_text(FORMAT_VERSION);
+        if fs::read_to_string(directory.join(IDENTITY_FILE)).is_ok_and(|stored| stored == text) {
+            return Ok(());
+        }
+        write_file(directory, IDENTITY_FILE, &text)
+    }
+
+    fn to_text(self, format: u64) -> String {
+        let replica = match format {
+            FORMAT_FOUNDER => String::new(),
+            _ => format!("metadata_replica = {}\n", self.metadata_replica),
         };
         format!(
-            "# Written once, at the first start. Never edit this file, never copy it to another node.\n\
+            "# Never edit this file, never copy it to another node.\n\
              format = {format}\ncluster_id = \"{}\"\nnode_id = {}\nincarnation = \"{}\"\n{replica}",
             self.cluster, self.node, self.incarnation
         )
@@ -110,7 +124,7 @@ impl Identity {
         }
         let metadata_replica = match (file.format, file.metadata_replica) {
             (FORMAT_FOUNDER, None) => Catalog::FIRST_METADATA_REPLICA,
-            (FORMAT_VERSION, Some(replica)) if replica > 0 => ReplicaId(replica),
+            (FORMAT_JOINER | FORMAT_VERSION, Some(replica)) if replica > 0 => ReplicaId(replica),
             (format, _) => return Err(format!("metadata_replica is invalid for format {format}")),
         };
         Ok(Identity {
@@ -144,14 +158,15 @@ pub(super) fn joining(directory: &Path, random: &dyn Random) -> Result<Incarnati
         return Ok(incarnation);
     }
     let incarnation = Incarnation(random.u128());
-    let text = format!("format = {FORMAT_VERSION}\nincarnation = \"{incarnation}\"\n");
+    let text = format!("format = {FORMAT_JOINER}\nincarnation = \"{incarnation}\"\n");
     write_file(directory, JOINING_FILE, &text)?;
     Ok(incarnation)
 }
 
 /// Writes `identity` atomically and durably.
 pub(super) fn write(directory: &Path, identity: &Identity) -> Result<(), DataDirError> {
-    write_file(directory, IDENTITY_FILE, &identity.to_text())?;
+    let format = if identity.is_founder() { FORMAT_FOUNDER } else { FORMAT_JOINER };
+    write_file(directory, IDENTITY_FILE, &identity.to_text(format))?;
     remove_joining_file(directory)
 }
 

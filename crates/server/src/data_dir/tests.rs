@@ -97,7 +97,16 @@ fn a_directory_can_stay_locked_until_exit() {
 fn a_newer_format_is_rejected_with_both_versions() {
     let error = error_of("format = 7\nsomething_new = true\n");
     assert!(matches!(error, DataDirError::NewerFormat { found: 7, known: FORMAT_VERSION, .. }), "{error}");
-    assert!(error.to_string().contains("has format 7, but this version supports up to 2"), "{error}");
+    assert!(error.to_string().contains("has format 7, but this version supports up to 3"), "{error}");
+}
+
+#[test]
+fn an_identity_is_the_same_in_the_newest_format() {
+    let scratch = scratch();
+    let identity = *open(scratch.path(), 1).expect("created").identity();
+    identity.exclude_older_builds(scratch.path()).expect("written");
+    assert!(fs::read_to_string(scratch.path().join(IDENTITY_FILE)).expect("read").contains("format = 3"));
+    assert_eq!(*open(scratch.path(), 2).expect("opened").identity(), identity);
 }
 
 #[test]

@@ -5,7 +5,7 @@ use super::clock::StoredClock;
 use super::groups::{self, NodeFiles, Stores};
 use super::peers::PeerNet;
 use super::roles::Roles;
-use super::upgrade::{Upgrade, Wait};
+use super::upgrade::{self, Upgrade, Wait};
 use super::vitals::VitalsWatch;
 use super::{Listeners, Node, StartError, disk_watch, join, keys, log, membership_watch, restored, streams, tier};
 use crate::config::{CallLimits, NodeConfig, ShardLimits};
@@ -56,6 +56,7 @@ impl Startup<'_> {
         self.node.frontends.limit_connections(config, identity.node, catalog.view());
         self.node.frontends.follow_level(catalog.view());
         self.node.transport.follow_level(catalog.view());
+        upgrade::exclude_older_builds(directory, catalog.view(), &work);
 
         let net = self.connect_to_peers(listeners.peer, catalog.view(), &mut files);
         membership_watch::recall_removal(directory, &net);

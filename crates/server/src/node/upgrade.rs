@@ -11,17 +11,17 @@ use super::error::StartError;
 use super::join;
 use super::roles::Roles;
 use crate::config::{NodeConfig, SettingFiles};
-use crate::data_dir::Identity;
+use crate::data_dir::{DataDir, Identity};
 use crate::listeners::Bound;
 use crate::operations::OperationError;
 use anabranch_admin_api::UpgradeStatus;
-use anabranch_catalog::{Node, UPGRADE_ADVICE, UPGRADE_WAIT_LEVEL, UpdateNode, Zone};
+use anabranch_catalog::{Node, PEER_ENCRYPTION_LEVEL, UPGRADE_ADVICE, UPGRADE_WAIT_LEVEL, UpdateNode, Zone};
 use anabranch_cluster::{
     MetadataNode, MetadataRouter, NodeError, PeerLinks, Role, UpgradeCall, UpgradeNode, UpgradeReport, ViewWatch,
     propose,
 };
 use anabranch_metadata::{NotAMember, announce};
-use anabranch_runtime::Env;
+use anabranch_runtime::{Env, OnFailure, blocking};
 use anabranch_types::NodeId;
 use builds::Builds;
 use futures::future::{BoxFuture, join_all};
@@ -34,6 +34,18 @@ pub(super) use wait::Wait;
 
 /// How long a node may take to respond, including its announcement.
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Marks `directory` once the cluster rejects plaintext. An older build could not reach that cluster to be told that it
+/// is too old, and would blame the network.
+pub(super) fn exclude_older_builds(directory: &DataDir, view: ViewWatch, env: &Env) {
+    let (identity, path) = (*directory.identity(), directory.path().to_owned());
+    env.tasks.spawn_until_stopped("directory_format", OnFailure::ShutDown, async move {
+        view.wait(|view| view.feature_level >= PEER_ENCRYPTION_LEVEL).await;
+        if let Ok(Err(error)) = blocking(move || identity.exclude_older_builds(&path)).await {
+            tracing::warn!(%error, "cannot update the directory's format; the next start will retry");
+        }
+    });
+}
 
 /// This node's part in an upgrade.
 pub(super) struct Upgrade {

@@ -27,7 +27,7 @@ use std::sync::Arc;
 use tempfile::TempDir;
 
 /// The newest format of a data directory that this module can read.
-const DIRECTORY_FORMAT: i64 = 2;
+const DIRECTORY_FORMAT: i64 = 3;
 /// Per store. All replicas are open at once, and each is read in order.
 const OPEN_FILES_MAX: u32 = 32;
 /// A rebuilt store may lack changes without a sign, so it counts as older than every other replica.
