@@ -1,14 +1,12 @@
 //! Makes `cluster.machine` the failure domain of a node without a zone.
 
 use crate::config::NodeConfig;
-use anabranch_catalog::{DescribeNode, InvalidZone, Zone};
+use anabranch_catalog::{DescribeNode, InvalidZone, MACHINES_LEVEL, Zone};
 use anabranch_cluster::{MetadataRouter, ViewWatch, propose};
 use anabranch_runtime::Env;
 use anabranch_sigv4::sha256_hex;
 use std::time::Duration;
 
-/// A leader below this level would move all crowded groups at once, and during a rolling restart.
-const MACHINES_LEVEL: u16 = 30;
 const RETRY_EVERY: Duration = Duration::from_secs(1);
 
 /// The zone that this node has in a cluster at `level`.

@@ -161,6 +161,9 @@ pub const PEER_ENCRYPTION_LEVEL: u16 = 30;
 /// A user without policies has no rights.
 pub const EXPLICIT_OPERATORS_LEVEL: u16 = 30;
 /// Two nodes keep two copies.
-pub const PAIRS_LEVEL: u16 = 30;
+pub(crate) const PAIRS_LEVEL: u16 = 30;
+/// A node without a zone uses its machine as one. A leader below this level would move all crowded groups at once, and
+/// during a rolling restart.
+pub const MACHINES_LEVEL: u16 = 30;
 /// The time from a backup to the end of its restore does not count towards the retention.
 pub const RESTORE_GAP_LEVEL: u16 = 30;

@@ -84,13 +84,13 @@ fn a_list_of_three_waits_for_its_nodes_the_catalog_and_a_data_group() {
 }
 
 #[test]
-fn a_cluster_without_a_list_or_with_fewer_than_three_nodes_does_not_wait() {
-    for (nodes, listed) in [(1, 0), (3, 0), (1, 1), (1, 2), (2, 2)] {
-        assert!(!Cluster::of(nodes).is_forming(listed, true), "{nodes} of {listed}");
+fn a_cluster_waits_only_if_its_list_has_a_second_node_that_stays() {
+    for (nodes, listed, waits) in [(1, 0, false), (3, 0, false), (1, 1, false), (1, 2, true), (2, 2, true)] {
+        assert_eq!(Cluster::of(nodes).is_forming(listed, true), waits, "{nodes} of {listed}");
     }
-    let mut shrinking = Cluster::of(3);
-    shrinking.apply(&SetNodeState { node: NodeId(3), incarnation: Incarnation(3), state: NodeState::Decommissioning });
-    assert!(!shrinking.is_forming(3, true));
+    let mut shrinking = Cluster::of(2);
+    shrinking.apply(&SetNodeState { node: NodeId(2), incarnation: Incarnation(2), state: NodeState::Decommissioning });
+    assert!(!shrinking.is_forming(2, true));
 }
 
 #[test]

@@ -4,7 +4,7 @@
 //! that no read has found yet. A group with a corrupt member therefore loses a copy only while another is verified.
 
 use super::survey::Survey;
-use super::{Step, has_pairs};
+use super::{Step, has_pairs, keeps};
 use crate::cluster::group::{Group, Replica};
 use crate::cluster::roles::NodeRole;
 use crate::shard_map::COPIES;
@@ -73,8 +73,9 @@ impl Survey<'_> {
     /// A stopped member never waits for one: it adds nothing to the quorum, and its entries pin its node's log. A
     /// running member goes only if `lacks_spare` is set and its own node can receive the replacement.
     pub fn remove_corrupt(&self, group: &Group, lacks_spare: bool) -> Option<Step> {
-        // Only the group of a cluster of two has to pass through a single copy.
-        let members_min = if has_pairs(self.map) && self.storage_nodes().count() == 2 { 2 } else { COPIES };
+        // Only the group of a cluster of two has to pass through a single copy. A dead third node may return.
+        let nodes = self.map.nodes().filter(|node| keeps(self.map, NodeRole::Storage, node.id));
+        let members_min = if has_pairs(self.map) && nodes.count() == 2 { 2 } else { COPIES };
         if group.members().count() < members_min {
             return None;
         }

@@ -4,8 +4,8 @@
 //! anyway, because the operator wants the node gone. That does not apply while a candidate is merely down, drained or
 //! not ready, or while no other member remains.
 //!
-//! A group grows only to odd sizes, or from one member to two, and never drops a healthy copy just because nodes have left. Of three members two
-//! stay, so that each acknowledged record is still on two disks.
+//! A group grows only to odd sizes, or from one member to two, and never drops a healthy copy just because nodes have
+//! left. Of three members two stay, so that each acknowledged record is still on two disks.
 //!
 //! A failed member is replaced in the same order, if a node is free. `repair.rs` has the other rules.
 

@@ -432,14 +432,13 @@ fn settled(nodes: u64, groups: u32) -> Cluster {
 }
 
 #[test]
-fn nothing_moves_until_there_are_three_nodes() {
-    for nodes in [1, 2] {
-        let cluster = Cluster::new(World::of_nodes_and_groups(nodes, 4), 7);
-        assert_eq!(cluster.plan(), []);
-    }
-    let cluster = settled(3, 4);
-    for group in cluster.map().groups() {
-        assert_eq!(group.members().count(), 3);
+fn each_of_up_to_three_nodes_gets_a_member_of_every_group() {
+    for nodes in 1..=3 {
+        let mut cluster = Cluster::new(World::of_nodes_and_groups(nodes, 4), 7);
+        cluster.settle();
+        for group in cluster.map().groups() {
+            assert_eq!(group.members().count() as u64, nodes);
+        }
     }
 }
 
@@ -671,11 +670,11 @@ fn a_move_to_an_unresponsive_node_is_abandoned() {
 }
 
 #[test]
-fn a_replica_moves_between_two_nodes_that_have_one_copy() {
+fn a_move_of_the_only_copy_between_two_nodes_ends_with_two_copies() {
     let mut cluster = Cluster::new(World::of_nodes_and_groups(2, 1), 7);
-    let (group, _, to) = begin_move(&mut cluster);
+    let (group, from, to) = begin_move(&mut cluster);
     cluster.settle();
-    assert_eq!(cluster.world.group(group.0).members().map(|member| member.node).collect::<Vec<_>>(), [to]);
+    assert_eq!(cluster.world.group(group.0).members().map(|member| member.node).collect::<Vec<_>>(), [to, from]);
 }
 
 #[test]

@@ -133,22 +133,18 @@ fn a_second_recovery_continues_from_the_fallback_and_from_no_other_retired_repli
 }
 
 #[test]
-fn two_remaining_nodes_keep_the_fallback_until_one_of_them_leaves() {
-    for leaving in [2, 3] {
-        let mut world = resumed(&[1, 4], &[2, 3]);
-        assert_eq!(fallback_node(&world), Some(3));
-        let Node { id: node, incarnation, .. } = world.node(leaving);
-        world.apply(SetNodeState { node, incarnation, state: NodeState::Decommissioning }).unwrap();
-        assert_eq!(fallback_node(&world), None);
-    }
+fn the_fallback_of_two_remaining_nodes_makes_room_for_the_second_copy() {
+    assert_eq!(fallback_node(&resumed(&[1, 4], &[2, 3])), None);
 }
 
 #[test]
-fn two_remaining_nodes_wait_for_no_copy() {
+fn two_remaining_nodes_wait_for_the_second_copy() {
     let mut world = world(4);
     world.apply(begin(1, &[3, 4], &[2])).unwrap();
     report(&mut world, 1, 2, (1, 7));
     world.apply(resume(1)).unwrap();
+    assert_eq!(world.catalog.shard_map().recovery(GROUP).unwrap().stage, RecoveryStage::Copying);
+    world.joined(1, 1);
     assert_eq!(world.catalog.shard_map().recovery(GROUP).unwrap().stage, RecoveryStage::Finished);
 }
 

@@ -304,11 +304,19 @@ fn nothing_is_removed_if_verification_finds_that_every_copy_is_corrupt() {
 
 #[test]
 fn the_only_copy_stays_when_it_is_corrupt() {
-    for nodes in [1, 2] {
-        let mut cluster = Cluster::settled(nodes, 1);
-        cluster.corrupt(cluster.members(1)[0], ReplicaCondition::Corrupt);
-        assert_eq!(cluster.plan(), []);
-    }
+    let mut cluster = Cluster::settled(1, 1);
+    cluster.corrupt(cluster.members(1)[0], ReplicaCondition::Corrupt);
+    assert_eq!(cluster.plan(), []);
+}
+
+#[test]
+fn a_corrupt_replica_of_two_goes_once_the_other_is_verified() {
+    let mut cluster = Cluster::settled(2, 1);
+    let corrupt = cluster.members(1)[0];
+    cluster.corrupt(corrupt, ReplicaCondition::Corrupt);
+    assert_eq!(cluster.plan(), [Step::VerifyReplicas { group: GROUP }]);
+    cluster.verify(&cluster.world.group(1));
+    assert_eq!(cluster.plan(), [Step::RemoveReplica { group: GROUP, replica: corrupt.id }]);
 }
 
 #[test]

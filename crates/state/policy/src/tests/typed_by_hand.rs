@@ -3,7 +3,7 @@
 use super::*;
 
 fn warnings(action: &str, resource: &str) -> Vec<Warning> {
-    let text = statement(&format!(r#""Effect": "Deny", "Action": {action:?}, "Resource": {resource:?}"#));
+    let text = statement(&format!(r#""Effect": "Allow", "Action": {action:?}, "Resource": {resource:?}"#));
     Policy::parse_identity(&text).expect("a valid policy");
     identity_warnings(&text, account(), &["kinesis:PutRecord".to_owned(), "dynamodb:Scan".to_owned()])
 }
@@ -52,7 +52,7 @@ fn a_principal_that_no_caller_can_be_is_reported() {
         ["root", "user/alice", "user/alcie", "role/reader"].map(|who| format!("arn:aws:iam::{ACCOUNT}:{who}"));
     let other = "123456789012".to_owned();
     let text = statement(&format!(
-        r#""Effect": "Deny", "Principal": {{"AWS": {:?}}}, "Action": "kinesis:PutRecord", "Resource": "a""#,
+        r#""Effect": "Allow", "Principal": {{"AWS": {:?}}}, "Action": "kinesis:PutRecord", "Resource": "a""#,
         [&root, &alice, &typo, &role, &other]
     ));
     let expected = [Warning::User(typo), Warning::Role(role), Warning::Account { name: other, own: account() }];

@@ -1,9 +1,9 @@
 use super::{catalog, catalog_with, survey};
 use anabranch_catalog::{
-    Command, CreateGroup, DescribeNode, FEATURE_LEVEL, NodeAddresses, NodeState, RegisterNode, ReplicaCondition,
-    SetNodeState, Zone,
+    AddReplica, Command, CreateGroup, DescribeNode, FEATURE_LEVEL, NodeAddresses, NodeState, RegisterNode,
+    ReplicaCondition, ReplicaJoined, SetNodeState, Zone,
 };
-use anabranch_types::{Incarnation, NodeId, Timestamp};
+use anabranch_types::{GroupId, Incarnation, NodeId, Timestamp};
 
 /// The warnings of three nodes in `zones`, of which the first `staying` stay.
 fn warnings(zones: [&str; 3], staying: u64) -> Vec<String> {
@@ -54,9 +54,14 @@ fn a_drain_does_not_hide_missing_copies_unless_the_group_is_empty() {
         let drain = SetNodeState { node: NodeId(3), incarnation: Incarnation(3), state: NodeState::Draining };
         catalog.apply(100, &drain.encode(), &mut Vec::new()).unwrap();
         catalog.apply(101, &CreateGroup { node: NodeId(1), known: 1 }.encode(), &mut Vec::new()).unwrap();
+        let group = GroupId(2);
+        catalog.apply(102, &AddReplica { group, node: NodeId(2) }.encode(), &mut Vec::new()).unwrap();
+        let replica = catalog.shard_map().group(group).unwrap().replica_on(NodeId(2)).unwrap().id;
+        catalog.apply(103, &ReplicaJoined { group, replica }.encode(), &mut Vec::new()).unwrap();
         let health = survey(&catalog, [Some(9); 3]).health();
         assert_eq!(health.groups_under_replicated, short, "{:?}", health.problems);
-        assert!(!health.problems.concat().contains("healthy replicas"), "{:?}", health.problems);
+        // The two active nodes could hold a second copy.
+        assert_eq!(health.problems.concat().contains("healthy replicas"), voters == 1, "{:?}", health.problems);
     }
 }
 

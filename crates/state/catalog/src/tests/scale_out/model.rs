@@ -69,6 +69,8 @@ impl Model {
         };
         model.apply(bootstrap(2));
         model.describe(NodeId(1));
+        // The first three nodes start together, as from one list.
+        (1..nodes.min(3)).for_each(|_| model.join());
         model.grow(nodes);
         model
     }
