@@ -8,7 +8,7 @@ import corruption
 import pytest
 import reading
 from botocore.exceptions import ClientError
-from cluster import Cluster
+from cluster import Cluster, wait_until
 from corruption import RECORDS, SHARD
 from data_commands import Commands
 
@@ -127,6 +127,9 @@ def a_group_reports_the_range_and_serves_its_other_shard_until_the_range_is_skip
         other = {"PartitionKey": "-1", "ExplicitHashKey": str(2**128 - 1), "Data": b"other"}
         kinesis.put_record(StreamName=STREAM, **other)
         assert _printed(_read_lines(worker.stdout, 1)) == [-1]
+        # A line is checkpointed only after the command has seen that it was read.
+        describe = ("consumer", "describe", STREAM, "running")
+        wait_until(lambda: numbers[before[-1]] in str(anabranch.json(*describe)), "the checkpoint")
         anabranch.output("consumer", "skip", STREAM, "running", "--through", last)
         assert _printed(_read_lines(worker.stdout, len(after))) == after
 

@@ -2,11 +2,13 @@
 
 import json
 
+import programs
 import pytest
 import servers
 from cluster import wait_until
 from data_commands import numbered
 from majorities import recover_command
+from node import binary
 from upgrading import configure, operator
 
 LINES = numbered(range(200))
@@ -32,7 +34,8 @@ def either_survivor_has_every_record_and_can_be_recovered(make_cluster, lost):
     servers.start(cluster, members)
     operator(members[0]).output("stream", "create", "orders", "--shards=4")
     operator(members[0]).output("put", "orders", stdin=LINES)
-    assert b"two copies, so one node that is down stops writes" in operator(members[1]).output("health", "--wait")
+    health = operator(members[1]).output("health", "--wait")
+    assert b"two copies, so one node that is down stops reads and writes" in health
 
     dead = cluster.nodes.pop(members.pop(lost).id)
     dead.kill()
@@ -55,3 +58,17 @@ def a_cluster_grows_through_two_copies_to_three_and_shrinks_to_one(make_cluster)
         operator(last).output("node", "decommission", member.id, "--wait")
         cluster.nodes.pop(member.id).kill()
     assert _read(last) == sorted(LINES.splitlines())
+
+
+@pytest.mark.slow
+def two_nodes_of_the_last_release_are_warned_before_the_finish(make_cluster):
+    cluster = make_cluster(groups=1)
+    members = configure(cluster, 2)
+    for member in members:
+        member.start_command[0] = programs.last_release()
+    servers.start(cluster, members)
+    for member in members:
+        member.stop()
+        member.start_command[0] = binary()
+        member.start()
+    assert b"After the upgrade's finish there are two" in operator(members[0]).output("health", "--wait")

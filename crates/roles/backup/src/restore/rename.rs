@@ -85,7 +85,7 @@ impl Job<'_> {
 
         let original = &source.stream.name;
         self.warn(format!(
-            "{name} gets the resource policy of {original}, but no registered consumer, queue or channel. Identity \
+            "{name} gets any resource policy of {original}, but no registered consumer, queue or channel. Identity \
              policies that name {original} do not apply to it, including those that deny access"
         ));
         Ok(())

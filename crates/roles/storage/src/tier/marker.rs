@@ -70,8 +70,9 @@ impl Probe<'_> {
             }
             if self.is_announced || view.map.is_tier_used() {
                 return Err(format!(
-                    "it lacks the object {}, so it is not the cluster's tier at {}. Correct the [tier] settings. If only \
-                     that object was lost, create it again",
+                    "it lacks the object {}, so it is not the cluster's tier at {}. Correct the [tier] settings, and \
+                     let all nodes share one location. Create that object again only where the tier's other objects \
+                     are: anywhere else, it would make this node delete its copies of the records",
                     objects.marker_key(known.marker),
                     known.location
                 ));

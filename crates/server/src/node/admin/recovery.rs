@@ -241,7 +241,11 @@ fn describe_unplaced(map: &ShardMap, group: GroupId) -> String {
     } else if names.is_empty() {
         "It has no shards".to_owned()
     } else {
-        format!("ALL records on its disks are then lost, in these streams: {}{others}", names.join(", "))
+        format!(
+            "ALL records on its disks are then lost, in these streams: {}{others}. If such a disk is still readable, \
+             first save them with `anabranch backup salvage`",
+            names.join(", ")
+        )
     };
     format!("{}. {loss}", RecoveryRejected::NoFreeNode(group))
 }

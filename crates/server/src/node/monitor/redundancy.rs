@@ -1,7 +1,7 @@
 //! Warns of a cluster that has too few nodes or zones to survive one failure, or to use all its nodes.
 
 use super::survey::Survey;
-use anabranch_catalog::{COPIES, NodeRole, PlacementOptions, members_wanted};
+use anabranch_catalog::{COPIES, NodeRole, PlacementOptions, has_pairs, members_wanted};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Survey {
@@ -32,8 +32,11 @@ impl Survey {
     fn missing_copies(&self, role: NodeRole, name: &str) -> Option<String> {
         let groups = self.map.groups().filter(|group| NodeRole::of_group(group.id) == role);
         let risk = match groups.map(|group| members_wanted(&self.map, &PlacementOptions::default(), group)).min()? {
+            1 if !has_pairs(&self.map) && self.map.active_nodes(role).count() == 2 => {
+                "one copy. After the upgrade's finish there are two, and one node that is down stops reads and writes"
+            }
             0 | 1 => "one copy, so a lost disk loses data",
-            2 => "two copies, so one node that is down stops writes",
+            2 => "two copies, so one node that is down stops reads and writes",
             _ => return None,
         };
         let subject = if role == NodeRole::Metadata { "the catalog has" } else { "replication groups have" };

@@ -37,7 +37,10 @@ impl Upgrade {
 
         let users = if self.would_reach(EXPLICIT_OPERATORS_LEVEL) { (self.implicit_operators)() } else { Vec::new() };
         let users = users.iter().take(LISTED_MAX).map(|user| {
-            format!("the user {user} has no policies, and would lose all rights: give it operator = true, or policies")
+            format!(
+                "the user {user} has no policies in the users file of node {this}, and would lose all rights: give it \
+                 operator = true, or policies"
+            )
         });
 
         let mut obstacles = self.obstacles.lock();
