@@ -38,7 +38,8 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Marks `directory` once the cluster rejects plaintext. An older build could not reach that cluster to be told that it
 /// is too old, and would blame the network.
 pub(super) fn exclude_older_builds(directory: &DataDir, view: ViewWatch, env: &Env) {
-    let (identity, path) = (*directory.identity(), directory.path().to_owned());
+    let identity = *directory.identity();
+    let path = directory.path().to_owned();
     env.tasks.spawn_until_stopped("directory_format", OnFailure::ShutDown, async move {
         view.wait(|view| view.feature_level >= PEER_ENCRYPTION_LEVEL).await;
         if let Ok(Err(error)) = blocking(move || identity.exclude_older_builds(&path)).await {
