@@ -11,6 +11,7 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -59,7 +60,7 @@ func (c Client) Dial(ctx context.Context) (*grpc.ClientConn, error) {
 	}
 	var causes error
 	for _, endpoint := range c.Endpoints {
-		conn, err := c.open(endpoint)
+		conn, err := c.open(endpoint, new(atomic.Int64), 0)
 		if err != nil {
 			return nil, err
 		}
@@ -133,7 +134,7 @@ func trust(path string) (*tls.Config, error) {
 	return &tls.Config{RootCAs: roots}, nil
 }
 
-func (c *Client) open(endpoint string) (*grpc.ClientConn, error) {
+func (c *Client) open(endpoint string, received *atomic.Int64, pingPause time.Duration) (*grpc.ClientConn, error) {
 	parts := endpointPattern.FindStringSubmatch(endpoint)
 	target := parts[2] + cmp.Or(parts[3], ":80")
 	auth := authenticator{client: c, host: target, signs: true}
@@ -150,10 +151,10 @@ func (c *Client) open(endpoint string) (*grpc.ClientConn, error) {
 		grpc.WithAuthority(auth.host),
 		// Otherwise each connection also waits for the lookup of a TXT record.
 		grpc.WithDisableServiceConfig(),
-		grpc.WithTransportCredentials(transport),
+		grpc.WithTransportCredentials(countingCredentials{transport, received}),
 		grpc.WithPerRPCCredentials(auth),
 		// Without keepalive, a call to a frozen node never ends.
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}),
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: cmp.Or(pingPause, 10*time.Second), Timeout: 5 * time.Second}),
 		// A record can have 10 MiB, which is more than gRPC's default limit.
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(16 << 20)),
 	}

@@ -91,7 +91,7 @@ func (l *controlLink) connect(ctx context.Context, timeout time.Duration) error 
 }
 
 func (l *controlLink) startProbe(endpoint int) (*probe, error) {
-	conn, err := l.client.open(l.client.Endpoints[endpoint])
+	conn, err := l.client.open(l.client.Endpoints[endpoint], &l.received, l.pingPause)
 	if err != nil {
 		return nil, err
 	}

@@ -11,28 +11,7 @@ import (
 const (
 	inboxBytesMax  = 4 << 20
 	inboxEventsMax = 8192
-	// A lossy path passes keepalive pings, and so does a proxy whose node is frozen. A late heartbeat therefore ends the
-	// call. If the next call is late as well, the link is slow, and gets a lease time and silenceMax.
-	lateHeartbeat = 8 * time.Second
-	patientTime   = 15 * time.Second
-	silenceMax    = 20 * time.Second
 )
-
-// patience limits the waits for events. It outlives a call.
-type patience struct{ until time.Time }
-
-func (p *patience) limit(since time.Time, leaseTime time.Duration) time.Duration {
-	if since.Before(p.until) {
-		return leaseTime + silenceMax
-	}
-	return leaseTime/3 + lateHeartbeat
-}
-
-func (p *patience) noteWait(since, now time.Time, leaseTime time.Duration) {
-	if now.Sub(since) >= leaseTime/3+lateHeartbeat {
-		p.until = now.Add(patientTime)
-	}
-}
 
 // event is a response of a Consume call, or the call's end.
 type event struct {
@@ -53,15 +32,14 @@ func newInbox() *inbox {
 	return &inbox{events: make(chan event, inboxEventsMax), hasSpace: make(chan struct{}, 1)}
 }
 
-// read runs until the call or the context ends. It calls abort if the call is silent for too long.
-func (in *inbox) read(ctx context.Context, call pb.ConsumerGroups_ConsumeClient, leaseTime time.Duration, p *patience, abort func()) {
-	since := time.Now()
-	silence := time.AfterFunc(p.limit(since, leaseTime), abort)
+// read runs until the call or the context ends. It calls abort if an event is late.
+func (in *inbox) read(ctx context.Context, call pb.ConsumerGroups_ConsumeClient, leaseTime time.Duration, w *readWatch, abort func()) {
 	for {
+		limit := leaseTime/3 + lateTime
+		end := w.limit(limit, limit+transferTime(recordBytesMax), abort)
 		response, err := call.Recv()
-		silence.Stop()
+		end()
 		readAt := time.Now()
-		p.noteWait(since, readAt, leaseTime)
 		if heartbeat := response.GetHeartbeat(); heartbeat != nil {
 			leaseTime = heartbeat.LeaseTime.AsDuration()
 		}
@@ -87,8 +65,6 @@ func (in *inbox) read(ctx context.Context, call pb.ConsumerGroups_ConsumeClient,
 				return
 			}
 		}
-		since = time.Now()
-		silence.Reset(p.limit(since, leaseTime))
 	}
 }
 

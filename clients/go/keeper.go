@@ -14,8 +14,8 @@ import (
 
 const closeTime = 10 * time.Second
 
-// keeper checkpoints and renews a worker's leases, on a connection that carries no records. Only progress, a heartbeat,
-// a call within its limit or a wait for puts causes a renewal. A worker whose handler hangs therefore loses its shards.
+// keeper checkpoints and renews a worker's leases, on a connection that carries no records. It renews between the
+// calls of the handler, and during a call within its limit. A worker whose handler hangs therefore loses its shards.
 type keeper struct {
 	control     controlLink
 	wake        chan struct{}
@@ -26,7 +26,7 @@ type keeper struct {
 	member        *pb.Worker
 	leaseTime     time.Duration
 	renewedAt     time.Time
-	isRenewalDue  bool
+	isJoined      bool
 	awaitsPuts    bool
 	busyTime      time.Duration
 	callStartedAt time.Time // Set while the application's code runs.
@@ -242,10 +242,8 @@ func (k *keeper) run(ctx context.Context) {
 		// The events of a busy worker wait behind records, so only a checkpoint reveals a revoked lease in time.
 		isBusy := isInLongCall || k.awaitsPuts || k.busyTime > interval/2
 		k.busyTime = 0
-		hasLease := false
 		for _, l := range k.leases {
 			k.checkOverrun(l)
-			hasLease = hasLease || !l.hasEnded
 			// Only a checkpoint extends a handover that waits for puts.
 			isReleasing := l.isReleasing()
 			calls.Go(func() {
@@ -255,7 +253,9 @@ func (k *keeper) run(ctx context.Context) {
 				_ = k.checkpoint(ctx, l, isBusy || isReleasing)
 			})
 		}
-		if member := k.member; k.isRenewalDue || (isInLongCall && !hasLease) {
+		// Not only after a heartbeat, which can wait behind a large record.
+		isDue := age(k.renewedAt)+interval > k.leaseTime/3
+		if member := k.member; isDue && k.isJoined && (isInLongCall || k.callStartedAt.IsZero()) {
 			calls.Go(func() { k.renew(ctx, member) })
 		}
 		k.mutex.Unlock()
@@ -272,10 +272,7 @@ func (k *keeper) run(ctx context.Context) {
 func (k *keeper) renew(ctx context.Context, member *pb.Worker) {
 	sentAt := time.Now()
 	if _, err := pb.NewConsumerGroupsClient(k).Renew(ctx, &pb.RenewRequest{Worker: member}); err == nil {
-		k.mutex.Lock()
-		defer k.mutex.Unlock()
-		k.isRenewalDue = false
-		k.renewedAt = sentAt
+		k.locked(func() { k.renewedAt = sentAt })
 	}
 }
 
@@ -283,7 +280,7 @@ func (k *keeper) heartbeat(heartbeat *pb.ConsumeResponse_Heartbeat) {
 	k.mutex.Lock()
 	defer k.mutex.Unlock()
 	k.member = heartbeat.Worker
-	k.isRenewalDue = true
+	k.isJoined = true
 	k.leaseTime = heartbeat.LeaseTime.AsDuration()
 	if len(k.wake) == 0 {
 		k.wake <- struct{}{}

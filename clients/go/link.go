@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -14,11 +16,13 @@ import (
 
 // link is one connection, which moves to the next endpoint after a temporary failure.
 type link struct {
-	client   *Client
-	activity string
-	mutex    sync.Mutex
-	current  int
-	conn     *grpc.ClientConn
+	client    *Client
+	activity  string
+	pingPause time.Duration // The silence before a ping, if not the default.
+	mutex     sync.Mutex
+	current   int
+	conn      *grpc.ClientConn
+	received  atomic.Int64 // The bytes of all its connections.
 }
 
 func (l *link) isTemporary(err error) bool {
@@ -34,7 +38,7 @@ func (l *link) isTemporary(err error) bool {
 func (l *link) attempt(ctx context.Context, call func(*grpc.ClientConn) error) (err error) {
 	l.mutex.Lock()
 	if l.conn == nil {
-		l.conn, err = l.client.open(l.client.Endpoints[l.current])
+		l.conn, err = l.client.open(l.client.Endpoints[l.current], &l.received, l.pingPause)
 	}
 	conn := l.conn
 	l.mutex.Unlock()

@@ -30,8 +30,8 @@ type membership struct {
 	takesBatches    bool
 	batchSize       batchSize
 	expiryCheckedAt time.Time
-	patience        patience
-	crawl           crawlWatch
+	eventWatch      readWatch
+	checkWatch      readWatch
 	shards          []*pb.Shard
 	listedIDs       []string // Those of shards, and those that a listing has not found.
 }
@@ -39,6 +39,8 @@ type membership struct {
 func (m *membership) stayJoined(ctx context.Context) error {
 	events := link{client: &m.Client, activity: "joining"}
 	defer events.close()
+	m.eventWatch.received = &events.received
+	m.checkWatch.received = &events.received
 	evictions := 0
 	for failures := 1; ; failures++ {
 		joinedAt := time.Now()
@@ -85,8 +87,9 @@ func (m *membership) consume(ctx context.Context, conn *grpc.ClientConn) error {
 	defer reading.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	callCtx, abort := context.WithCancel(ctx)
-	defer abort()
+	defer m.locked(func() { m.isJoined = false })
+	callCtx, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
 	call, err := pb.NewConsumerGroupsClient(conn).Consume(callCtx, m.request)
 	if err != nil {
 		return err
@@ -94,9 +97,9 @@ func (m *membership) consume(ctx context.Context, conn *grpc.ClientConn) error {
 
 	events := newInbox()
 	leaseTime := m.leaseTime
-	reading.Go(func() { events.read(ctx, call, leaseTime, &m.patience, abort) })
-	reading.Go(func() { m.crawl.watch(ctx, conn, abort) })
-	return m.serve(ctx, events)
+	reading.Go(func() { events.read(ctx, call, leaseTime, &m.eventWatch, func() { abort(errLateHeartbeat) }) })
+	reading.Go(func() { m.checkWatch.check(callCtx, conn, func() { abort(errCrawling) }) })
+	return orLate(callCtx, m.serve(ctx, events))
 }
 
 // serve takes all events that have arrived before each delivery.

@@ -19,17 +19,13 @@ import (
 )
 
 const (
-	batchRecords  = 1000
-	batchBytes    = 1 << 20
+	batchRecords = 1000
+	// Only results show that a link moves, so a larger batch would hide a stall for longer.
+	batchBytes    = 128 << 10
 	recordCredits = 10_000
 	byteCredits   = 4 << 20
-	// A short call can have a deadline, reaches added nodes, and ends before a proxy finds it idle.
+	// A short call reaches added nodes, and ends before a proxy finds it idle.
 	sendingTime = 15 * time.Second
-	// A lossy path passes keepalive pings, and so does a proxy whose node is frozen. The deadline then moves the producer.
-	callDeadline = 22 * time.Second
-	// After a call of about that length, the link may be slow instead.
-	slowCallTime    = 20 * time.Second
-	patientDeadline = 80 * time.Second
 )
 
 // produceCall is one Produce call. After a failed record it only collects results, and the next call resends the rest
@@ -40,6 +36,7 @@ type produceCall struct {
 	retried, invalidKeys     map[uint64]*Error
 	spentRecords, spentBytes int
 	hasResponse, hasStored   bool
+	heardAt                  time.Time // The time of the last response, or else the call's start.
 }
 
 func isThrottled(err *Error) bool {
@@ -86,23 +83,22 @@ func (c *produceCall) run(ctx context.Context, link *link, failures int) error {
 }
 
 func (c *produceCall) exchange(ctx context.Context, conn *grpc.ClientConn) error {
-	deadline := callDeadline
-	if c.lastCallTime > slowCallTime {
-		deadline = patientDeadline
-	}
-	startedAt := time.Now()
-	defer func() { c.lastCallTime = time.Since(startedAt) }()
-	ctx, cancel := context.WithTimeout(ctx, deadline)
-	defer cancel()
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	ctx, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
+	c.heardAt = time.Now()
+	sendsUntil := c.heardAt.Add(sendingTime)
+	sending, stopSending := context.WithDeadline(ctx, sendsUntil)
+	defer stopSending()
+	tasks.Go(func() { c.watch(ctx, sendsUntil, abort) })
 
 	stream, err := pb.NewRecordsClient(conn).Produce(ctx)
 	if err != nil {
-		return err
+		return orLate(ctx, err)
 	}
-	sending, stopSending := context.WithDeadline(ctx, startedAt.Add(sendingTime))
 	request := &pb.ProduceRequest{Step: &pb.ProduceRequest_Open{Open: proto.CloneOf(c.open)}}
-	var sender sync.WaitGroup
-	sender.Go(func() {
+	tasks.Go(func() {
 		// If Send fails, Recv returns the call's status.
 		for request != nil && stream.Send(request) == nil {
 			request = c.nextBatch(sending)
@@ -118,13 +114,47 @@ func (c *produceCall) exchange(ctx context.Context, conn *grpc.ClientConn) error
 		c.receive(response)
 	}
 	stopSending()
-	sender.Wait()
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
 	if err != io.EOF {
-		return err
+		return orLate(ctx, err)
 	} else if len(c.inFlight) > 0 {
 		return errors.New("the call ended without all results")
 	}
 	return nil
+}
+
+func (c *produceCall) watch(ctx context.Context, sendsUntil time.Time, abort func(error)) {
+	for {
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+			return
+		}
+		if c.isLate(sendsUntil) {
+			abort(errNoResponse)
+		}
+	}
+}
+
+// isLate allows for the time of the oldest batch in flight. An idle call owes only its end.
+func (c *produceCall) isLate(sendsUntil time.Time) bool {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	since := c.heardAt
+	oldest := sendsUntil
+	batchSizes := map[time.Time]int{}
+	for _, r := range c.inFlight {
+		batchSizes[r.sentAt] += r.size
+		if r.sentAt.Before(oldest) {
+			oldest = r.sentAt
+		}
+	}
+	if c.hasResponse && oldest.After(since) {
+		since = oldest
+	}
+	transfer := transferTime(batchSizes[oldest])
+	return time.Since(since) > recordTimeout+lateTime+transfer && !c.patience.excuses(since, patientTime+transfer)
 }
 
 func (c *produceCall) maySend() bool {
@@ -208,4 +238,5 @@ func (c *produceCall) receive(response *pb.ProduceResponse) {
 			c.retried[failed.Number] = c.retried[failed.GetBlockedBy()]
 		}
 	}
+	c.heardAt = time.Now()
 }

@@ -25,6 +25,8 @@ const (
 	resendTimeMax = 90 * time.Second
 	probeTime     = 2 * time.Second
 	probePause    = time.Second
+	// On a slow link, a ping would time out behind the records. At the minimum rate, a node opens its window every 32 s.
+	uploadPingPause = 40 * time.Second
 )
 
 var errClosed = &Error{Code: "Closed", Message: "the producer is closed"}
@@ -87,8 +89,6 @@ type Producer struct {
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 	log     failureLog
-	// Only the goroutine that makes the calls uses it.
-	lastCallTime time.Duration
 
 	mutex                    sync.Mutex
 	changed                  sync.Cond
@@ -100,6 +100,7 @@ type Producer struct {
 	isClosed                 bool
 	rejection                *rejection
 	flushes                  flushes
+	patience                 patience
 }
 
 // NewProducer takes a stream's name or ARN. It connects only at the first Put, so it does not block, and fails only for
@@ -273,7 +274,7 @@ func (p *Producer) wait(ctx context.Context, isReady func() bool) bool {
 }
 
 func (p *Producer) run(ctx context.Context) {
-	link := &link{client: &p.options.Client, activity: "sending"}
+	link := &link{client: &p.options.Client, activity: "sending", pingPause: uploadPingPause}
 	defer link.close()
 	p.mutex.Lock()
 	defer p.mutex.Unlock()

@@ -12,6 +12,7 @@ import grpc
 from . import _endpoints, _gevent
 from ._credentials import Credentials, basic, from_environment, signed, variable
 from ._errors import Error
+from ._timers import PATIENT_SECONDS
 
 _OPTIONS = [
     # A connection for each channel. In a proxy, checkpoints would otherwise wait behind records.
@@ -24,6 +25,14 @@ _OPTIONS = [
     ("grpc.http2.ping_timeout_ms", 5_000),
     ("grpc.http2.max_pings_without_data", 0),
 ]
+# For a connection on which a ping can wait behind records.
+PATIENT_PING = ("grpc.http2.ping_timeout_ms", PATIENT_SECONDS * 1000)
+# gRPC's probe of the bandwidth enlarges the frames, and on a slow link its ping times out behind one. A fixed window
+# fills a fast, distant link instead. Older versions would ignore it, and use 64 KiB.
+if tuple(map(int, grpc.__version__.split(".")[:2])) >= (1, 74):
+    _OPTIONS += [("grpc.http2.bdp_probe", 0), ("grpc.http2.lookahead_bytes", 8 << 20)]
+else:
+    _OPTIONS += [PATIENT_PING]
 _grpc_process: int | None = None
 
 
@@ -114,7 +123,7 @@ class Client:
                 return {}
             return basic(keys) if is_tls and not self._always_sign else signed(keys, self._region, target, method)
 
-        options = [*_OPTIONS, *extra_options, ("grpc.default_authority", target)]
+        options = [*dict([*_OPTIONS, *extra_options]).items(), ("grpc.default_authority", target)]
         # Unlike other clients, gRPC would send even these calls to `https_proxy`.
         options += [("grpc.enable_http_proxy", 0)] if _endpoints.is_loopback(target) else []
         if is_tls:

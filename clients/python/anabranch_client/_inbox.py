@@ -26,7 +26,7 @@ class Inbox:
         self.waiting_since = now()
         self._events: queue.SimpleQueue[tuple[bytes | Exception, float]] = queue.SimpleQueue()
         # Each counter has one writer.
-        self._read_bytes = self._taken_bytes = 0
+        self.read_bytes = self._taken_bytes = 0
         self._has_space = threading.Event()
         self._is_closed = False
         self._thread = threading.Thread(target=self._read, name="anabranch-events", daemon=True)
@@ -45,15 +45,14 @@ class Inbox:
 
         taken_before = self._taken_bytes
         self._taken_bytes += len(event) + _EVENT_OVERHEAD_BYTES
-        if self._read_bytes - taken_before > _BYTES_MAX:
+        if self.read_bytes - taken_before > _BYTES_MAX:
             self._has_space.set()
         return pb.ConsumeResponse.FromString(event), read_at
 
-    def cancel(self) -> None:
+    def cancel(self, reason: str) -> None:
         """Any thread or signal handler may call it."""
-        if self.closes_channel:
-            self._events.put((Error("CANCELLED", "the worker has cancelled the call", "CANCELLED"), now()))
-        else:
+        self._events.put((Error("UNAVAILABLE", reason, "UNAVAILABLE"), now()))
+        if not self.closes_channel:
             self._call.cancel()
 
     def close(self) -> None:
@@ -70,9 +69,9 @@ class Inbox:
         try:
             for event in self._call:
                 self.waiting_since = read_at = now()
-                self._read_bytes += len(event) + _EVENT_OVERHEAD_BYTES
+                self.read_bytes += len(event) + _EVENT_OVERHEAD_BYTES
                 self._events.put((event, read_at))
-                while self._read_bytes - self._taken_bytes > _BYTES_MAX and not self._is_closed:
+                while self.read_bytes - self._taken_bytes > _BYTES_MAX and not self._is_closed:
                     self.waiting_since = math.inf
                     self._has_space.wait()
                     self._has_space.clear()

@@ -1,7 +1,7 @@
 """Checkpoints and renews a worker's leases, on a connection that carries no records.
 
-Only progress, a heartbeat, a call within its limit or a wait for puts causes a renewal. A worker whose handler hangs
-therefore loses its shards to the others.
+It renews between the calls of the handler, and during a call within its limit. A worker whose handler hangs therefore
+loses its shards to the others.
 """
 
 import contextlib
@@ -36,12 +36,12 @@ class Keeper:
         self.renewed_at = -math.inf
         self.busy_seconds = 0.0
         self.call_started_at = math.inf
+        self.is_joined = False
         self.is_stopping = False
         self.link = ControlLink(client, _timeout(self.lease_time))
         self._max_call_time = max_call_time
         self._each_round = each_round
         self._member: pb.Worker | None = None
-        self._is_renewal_due = False
         self._is_awaiting_puts = False
         self._is_closed = False
         self._wake = threading.Event()
@@ -49,7 +49,7 @@ class Keeper:
 
     def heartbeat(self, heartbeat: pb.ConsumeResponse.Heartbeat) -> None:
         self._member = heartbeat.worker
-        self._is_renewal_due = True
+        self.is_joined = True
         lease_time = heartbeat.lease_time.ToTimedelta().total_seconds()
         if lease_time != self.lease_time:
             self.lease_time = lease_time
@@ -150,11 +150,12 @@ class Keeper:
         call_seconds = now() - self.call_started_at
         renewed_seconds = self._max_call_time - self.lease_time
         is_in_long_call = renewed_seconds > 0 and interval / 2 < call_seconds < renewed_seconds + interval
-        if self._is_renewal_due or (is_in_long_call and all(lease.has_ended for lease in leases)):
+        # Not only after a heartbeat, which can wait behind a large record.
+        is_due = now() + interval - self.renewed_at > self.lease_time / 3
+        if is_due and self.is_joined and (is_in_long_call or call_seconds < 0):
             sent_at = now()
             with contextlib.suppress(Error):
                 self.call("Renew", pb.RenewRequest(worker=self._member))
-                self._is_renewal_due = False
                 self.renewed_at = sent_at
 
         # The events of a busy worker wait behind records, so only a checkpoint reveals a revoked lease in time.

@@ -42,16 +42,21 @@ class Link:
             yield channel
         except (grpc.RpcError, Error) as failure:
             error = failure if isinstance(failure, Error) else call_error(failure)
-            with self._lock:
-                if self.is_temporary(error) and channel is self._channel:
-                    self.report_retry(error)
-                    self._endpoints.rotate(-1)
-                    self._disconnect()
+            if self.is_temporary(error):
+                self.leave(channel, error)
             raise error from None
         except ValueError:
             if channel is self._channel:
                 raise
             raise Error("CANCELLED", "another thread has closed the channel", "CANCELLED") from None
+
+    def leave(self, channel: grpc.Channel, error: Error) -> None:
+        """Cancels the calls on `channel`, and selects the next endpoint. It does so only once for each channel."""
+        with self._lock:
+            if channel is self._channel:
+                self.report_retry(error)
+                self._endpoints.rotate(-1)
+                self._disconnect()
 
     def report_retry(self, error: Error) -> None:
         self._warn(f"{self._activity} again: {self._endpoints[0]}: {error}")

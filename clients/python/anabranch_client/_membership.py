@@ -12,22 +12,17 @@ from ._backlog import Backlog, Delivery
 from ._batch_size import BatchSize
 from ._client import Client
 from ._clock import now, pause
-from ._crawl import CrawlWatch
 from ._errors import Error, log
 from ._inbox import CHANNEL_OPTION, Inbox
 from ._keeper import Keeper
 from ._lease import Lease
 from ._link import Link
+from ._read_watch import ReadWatch
 from ._records import Gap, Record
 from .v1 import common_pb2, records_pb2, streams_pb2
 from .v1 import consumer_groups_pb2 as pb
 from .v1.streams_pb2_grpc import StreamsStub
 
-# A lossy path passes keepalive pings, and so does a proxy whose node is frozen. A late heartbeat therefore ends the
-# call. If the next call is late as well, the link is slow, and gets a lease time and `_SILENCE_SECONDS`.
-_LATE_HEARTBEAT_SECONDS = 8
-_PATIENT_SECONDS = 15
-_SILENCE_SECONDS = 20
 # A recovery or a delayed join can also end a membership early, but not this often in a row.
 _EVICTIONS_MAX = 3
 _STABLE_SECONDS = 60
@@ -37,22 +32,21 @@ _EXPIRY_CHECK_SECONDS = 60
 
 class Membership:
     def __init__(self, client: Client, request: pb.ConsumeRequest, unpacks: bool, max_call_time: float) -> None:
-        self.keeper = Keeper(client, max_call_time, self._end_silent_call)
+        self.keeper = Keeper(client, max_call_time, self._end_late_call)
         self._link = Link(client, "joining", CHANNEL_OPTION)
         self._request = request
         self._unpacks = unpacks
         self._inbox: Inbox | None = None
         self._expiry_checked_at = -math.inf
         self._evictions = 0
-        self._patient_until = -math.inf
-        self._crawl = CrawlWatch()
+        self._watch = ReadWatch()
         self._shards: list[common_pb2.Shard] = []
         self._listed_ids: set[str] = set()
 
     def stop(self) -> None:
         self.keeper.is_stopping = True
         if inbox := self._inbox:
-            inbox.cancel()
+            inbox.cancel("the worker stops")
 
     def deliveries(self, size: BatchSize, max_wait: float) -> Generator[Delivery | Gap, None, None]:
         failures = 0
@@ -87,18 +81,10 @@ class Membership:
                 raise error
         self._link.report_retry(error)
 
-    def _end_silent_call(self) -> None:
-        if not (inbox := self._inbox):
-            return
-        if self._crawl.should_leave():
-            inbox.cancel()
-
-        since = inbox.waiting_since
-        is_late = now() - since > self.keeper.lease_time / 3 + _LATE_HEARTBEAT_SECONDS
-        if (is_late and since >= self._patient_until) or now() - since > self.keeper.lease_time + _SILENCE_SECONDS:
-            inbox.cancel()
-        if is_late:
-            self._patient_until = now() + _PATIENT_SECONDS
+    def _end_late_call(self) -> None:
+        if (inbox := self._inbox) and (finding := self._watch.finding(inbox, self.keeper.lease_time)):
+            self._watch.check_on(None)
+            inbox.cancel(finding)
 
     def _consume(self, size: BatchSize, max_wait: float) -> Iterator[Delivery | Gap]:
         try:
@@ -110,7 +96,8 @@ class Membership:
                     if not self.keeper.is_stopping:
                         raise
                 finally:
-                    self._crawl.watch(None)
+                    self.keeper.is_joined = False
+                    self._watch.check_on(None)
         finally:
             # Not earlier, because the link moves to the next endpoint only after a failure of its current channel.
             if self._inbox and self._inbox.closes_channel:
@@ -129,7 +116,7 @@ class Membership:
                 self._accept(event, read_at, backlog)
                 if is_first:
                     # Not earlier, because a slow lookup of the host would make the first check late.
-                    self._crawl.watch(channel)
+                    self._watch.check_on(channel)
                 if is_first or event.records.millis_behind_latest > _SHORTEST_RETENTION_MS:
                     is_first = False
                     yield from self._expiry_gaps()

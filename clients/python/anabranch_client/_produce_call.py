@@ -1,6 +1,7 @@
 """One Produce call. After a failed record it only collects results, and the next call resends the rest in order."""
 
 import math
+import threading
 from collections import deque
 from collections.abc import Iterator
 
@@ -11,30 +12,31 @@ from ._clock import now
 from ._errors import Error
 from ._link import Link
 from ._outbox import RESEND_SECONDS_MAX, Outbox, Pending, Stored
+from ._timers import BYTES_PER_SECOND_MIN, LATE_SECONDS, PATIENT_SECONDS, Patience
 from .v1 import records_pb2 as pb
 from .v1.records_pb2_grpc import RecordsStub
 
 BATCH_RECORDS = 1000
-_BATCH_BYTES = 1 << 20
+# How long the server retries a record. After a failure, the other shards wait for up to this time.
+RECORD_SECONDS = 5
+# Only results show that a link moves, so a larger batch would hide a stall for longer.
+_BATCH_BYTES = 128 << 10
 _FIRST_CREDITS = pb.ProduceCredits(records=10_000, bytes=4 << 20)
-# A short call can have a deadline, reaches added nodes, and ends before a proxy finds it idle.
+# A short call reaches added nodes, and ends before a proxy finds it idle.
 _SENDING_SECONDS = 15
-# A lossy path passes keepalive pings, and so does a proxy whose node is frozen. The deadline then moves the producer.
-_DEADLINE_SECONDS = 22
-# After a call of about that length, the link may be slow instead.
-_SLOW_CALL_SECONDS = 20
-_PATIENT_DEADLINE_SECONDS = 80
 _THROTTLED = {"ProvisionedThroughputExceededException", "KMSThrottlingException"}
 _RETRIED = _THROTTLED | {"InternalFailure", "ServiceUnavailable"}
 
 
 class ProduceCall:
-    def __init__(self, outbox: Outbox, opening: pb.ProduceOpen, linger: float, previous_seconds: float) -> None:
+    def __init__(self, outbox: Outbox, opening: pb.ProduceOpen, linger: float, patience: Patience) -> None:
         self._outbox = outbox
         self._opening = opening
         self._linger = linger
         self._sends_until = now() + _SENDING_SECONDS
-        self._timeout = _PATIENT_DEADLINE_SECONDS if previous_seconds > _SLOW_CALL_SECONDS else _DEADLINE_SECONDS
+        self._patience = patience
+        self._heard_at = now()
+        self._has_ended = threading.Event()
         self._in_flight: dict[int, Pending] = {}
         self._retried: dict[int, Error] = {}
         self._invalid_keys: dict[int, Error] = {}
@@ -70,12 +72,29 @@ class ProduceCall:
 
     def _responses(self, link: Link, channel: grpc.Channel) -> Iterator[pb.ProduceResponse]:
         try:
-            yield from RecordsStub(channel).Produce(self._requests(), timeout=self._timeout)
+            threading.Thread(target=self._watch, args=(link, channel), name="anabranch-watch", daemon=True).start()
+            yield from RecordsStub(channel).Produce(self._requests())
         except RuntimeError as error:
             # Each call starts threads, which fails while the process is at its limit.
             link.abandon()
             link.report_retry(failure := Error("RESOURCE_EXHAUSTED", str(error), "RESOURCE_EXHAUSTED"))
             raise failure from error
+
+    def _watch(self, link: Link, channel: grpc.Channel) -> None:
+        while not self._has_ended.wait(1):
+            if self._is_late():
+                link.leave(channel, Error("UNAVAILABLE", "the call got no response", "UNAVAILABLE"))
+
+    def _is_late(self) -> bool:
+        """Allows for the time of the oldest batch in flight. An idle call owes only its end."""
+        with self._outbox.changed:
+            sent = list(self._in_flight.values())
+            since = self._heard_at
+            if self._has_response:
+                since = max(since, sent[0].sent_at if sent else self._sends_until)
+        transfer = sum(record.size for record in sent if record.sent_at == sent[0].sent_at) / BYTES_PER_SECOND_MIN
+        is_late = now() - since > RECORD_SECONDS + LATE_SECONDS + transfer
+        return is_late and not self._patience.excuses(since, PATIENT_SECONDS + transfer)
 
     def _requests(self) -> Iterator[pb.ProduceRequest]:
         yield pb.ProduceRequest(open=self._opening)
@@ -121,6 +140,7 @@ class ProduceCall:
     def _receive(self, response: pb.ProduceResponse) -> list[tuple[Pending, Stored | Error]]:
         results: list[tuple[Pending, Stored | Error]] = []
         with self._outbox.changed:
+            self._heard_at = now()
             if not self._has_response:
                 self._has_response = True
                 self._opening.stream_uid = response.stream_uid or self._opening.stream_uid
@@ -151,6 +171,7 @@ class ProduceCall:
         return results
 
     def _end(self) -> None:
+        self._has_ended.set()
         with self._outbox.changed:
             self._sends_until = 0
             self._outbox.changed.notify_all()

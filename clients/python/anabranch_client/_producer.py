@@ -8,18 +8,17 @@ from functools import cached_property
 from typing import Self
 
 from . import _exit, _gevent
-from ._client import Client, claim_process, is_forked
+from ._client import PATIENT_PING, Client, claim_process, is_forked
 from ._clock import now, pause
 from ._errors import Error
 from ._handler_puts import watched
 from ._link import Link, stream_ref
 from ._outbox import RECORD_OVERHEAD_BYTES, RESEND_SECONDS_MAX, Outbox, Pending, Rejection, Stored
-from ._produce_call import BATCH_RECORDS, ProduceCall
+from ._produce_call import BATCH_RECORDS, RECORD_SECONDS, ProduceCall
+from ._timers import Patience
 from .v1 import records_pb2 as pb
 
 _RECORD_BYTES_MAX = 10 << 20
-# How long the server retries a record. After a failure, the other shards wait for up to this time.
-_RECORD_TIMEOUT = {"seconds": 5}
 # How long `close` waits for its thread. That may need a lock of the code that a signal handler has interrupted.
 _THREAD_END_SECONDS = 2
 _PROBE_SECONDS = 2
@@ -47,7 +46,8 @@ class Producer:
     ) -> None:
         if not (linger >= 0 and buffer_bytes > 0 and retry_timeout > 0):
             raise ValueError(f"{buffer_bytes=} and {retry_timeout=} must be positive, and {linger=} at least 0")
-        self._opening = pb.ProduceOpen(stream=stream_ref(stream), record_timeout=_RECORD_TIMEOUT, unique_numbers=True)
+        self._opening = pb.ProduceOpen(stream=stream_ref(stream), unique_numbers=True)
+        self._opening.record_timeout.seconds = RECORD_SECONDS
         self._stream = stream
         self._client = client or Client()
         self._linger = linger
@@ -204,7 +204,7 @@ class Producer:
     def _start(self) -> None:
         # Chosen this late, so that each fork of an unused producer is a writer of its own.
         self._opening.writer_id = os.urandom(16)
-        self._link = Link(self._client, "sending", warn=self._outbox.log.retry)
+        self._link = Link(self._client, "sending", PATIENT_PING, warn=self._outbox.log.retry)
         self._thread = threading.Thread(target=self._run, name="anabranch-producer", daemon=True)
         try:
             self._thread.start()
@@ -232,15 +232,13 @@ class Producer:
 
     def _repeat_calls(self) -> None:
         failures = 0
-        call_seconds = 0.0
+        patience = Patience()
         while self._wait_for_work():
-            started_at = now()
             try:
-                has_failed = ProduceCall(self._outbox, self._opening, self._linger, call_seconds).run(self._link)
+                has_failed = ProduceCall(self._outbox, self._opening, self._linger, patience).run(self._link)
             except Error as error:
                 self._reject(error)
                 has_failed = False
-            call_seconds = now() - started_at
             failures = failures + 1 if has_failed else 0
             if has_failed and not self._outbox.is_halted:
                 pause(failures)
