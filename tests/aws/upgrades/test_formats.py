@@ -256,11 +256,12 @@ def a_directory_of_feature_level_29_keeps_records_that_were_compressed_before_en
     assert run.json("stream", "describe", "orders")["storage"]["stored_bytes"] > 13_000
 
 
-def a_directory_of_feature_level_30_keeps_the_gaps_of_its_restored_streams(start_node, tmp_path):
+@pytest.mark.parametrize("fixture", ["30", "30-directory-3"])
+def a_directory_of_feature_level_30_keeps_the_gaps_of_its_restored_streams(start_node, tmp_path, fixture):
     """Both streams were restored in 2077, from a backup that was 100 hours old. A kill followed `logged`."""
     killed_at = 3_377_200_010
     clock = shifted_clock(tmp_path, (killed_at - time.time()) / 3600)
-    run = Commands(start_node(data_dir=_unpack(30, tmp_path), environment=clock).api)
+    run = Commands(start_node(data_dir=_unpack(fixture, tmp_path), environment=clock).api)
     for stream in ("flushed", "logged"):
         assert round(run.json("stream", "describe", stream)["storage"]["expiry_delay_seconds"] / 3600) == 100
         assert run.output("consume", stream, "--group=new", "--count=1") == b"old\n"
