@@ -4,6 +4,7 @@ mod crawl;
 mod renewal;
 
 use crate::connection::{Connection, Target};
+use crate::patience::Patience;
 use crate::read_metrics::{ReadMetrics, ReadMonitor};
 use crate::{ClientConfig, Error, ErrorKind, verify};
 use anabranch_runtime::{Backoff, BackoffLimits, OsRandom};
@@ -34,8 +35,7 @@ struct Current {
     /// The endpoint of `connection`, or else the one to try first.
     index: usize,
     connection: Option<Connection>,
-    /// When a connection was last found to crawl.
-    crawled: Option<Instant>,
+    check_patience: Patience,
 }
 
 impl Client {

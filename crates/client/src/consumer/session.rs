@@ -8,16 +8,18 @@ use crate::chunks;
 use crate::client::Pauses;
 use crate::follower::{Followers, KEY_PAUSE};
 use crate::latest::convert;
-use crate::patience::Patience;
+use crate::patience::{Patience, unless_late};
 use crate::proto::consume_response::{Event, Granted, Heartbeat, Unreadable};
 use crate::proto::{self, ConsumeRequest, ConsumeResponse, LeaveRequest, RenewRequest, Worker};
 use crate::{Client, Connection, Error, ErrorKind, TrimGap, group_ref, stream_ref};
 use anabranch_proto::latest::{self, consume_response::Event as LatestEvent};
 use anabranch_runtime::transfer_time;
+use anabranch_types::limits::RECORD_BYTES_MAX;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::convert::Infallible;
+use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -105,7 +107,9 @@ impl Group {
         drop(control.connect().await);
         *self.control.lock() = control;
 
-        let mut request = chunks::request::<latest::ConsumeRequest>(convert(&request));
+        // Without a number, the server would start with small batches, for workers that renew only between them.
+        let max_records = self.config.max_records.map_or(u32::MAX, NonZeroU32::get);
+        let mut request = chunks::request(latest::ConsumeRequest { max_records, ..convert(&request) });
         request.metadata_mut().insert("anabranch-report-start", tonic::metadata::MetadataValue::from_static("1"));
         let opening = async {
             let mut events = connection.latest_groups().consume(request).await?.into_inner();
@@ -384,23 +388,11 @@ impl Session {
 
     /// Fails if the node is silent for too long. It owes a heartbeat three times per lease time.
     async fn next_message(&mut self, call: &mut Call) -> Result<Option<latest::ConsumeResponse>, Status> {
-        let since = Instant::now();
-        let short_limit = call.membership.borrow().lease_time / 3 + LATE_HEARTBEAT;
-        let message = loop {
-            let received_before = call.connection.identity.received_bytes();
-            let next = self.group.followers.client.unless_crawling(&call.connection, call.events.message());
-            if let Ok(message) = timeout(short_limit, next).await {
-                break message;
-            }
-
-            // A large event on a slow link keeps arriving.
-            let earned = transfer_time(call.connection.identity.received_bytes().wrapping_sub(received_before));
-            if earned < short_limit / 2 && !self.patience.covers(since) {
-                break Err(Status::unavailable("the node's heartbeat is late"));
-            }
-        };
-        self.patience.note_wait(since, short_limit);
-        message
+        let limit = call.membership.borrow().lease_time / 3 + LATE_HEARTBEAT;
+        let excuses = |since| self.patience.excuses(since, limit + transfer_time(RECORD_BYTES_MAX as usize));
+        let next = self.group.followers.client.unless_crawling(&call.connection, call.events.message());
+        let message = unless_late(&call.connection.identity, limit, excuses, next).await;
+        message.unwrap_or_else(|| Err(Status::unavailable("the node's heartbeat is late")))
     }
 
     /// Queues records and their gaps, and returns any other event.

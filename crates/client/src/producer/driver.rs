@@ -8,7 +8,7 @@ use super::failures::{FailureLog, Flush, Flushes, Task};
 use super::{ProducerConfig, ProducerMetrics, QUEUE_LENGTH, Retry, Stored, UserRecord};
 use crate::client::Pauses;
 use crate::connection::MESSAGE_BYTES_MAX;
-use crate::patience::Patience;
+use crate::patience::{PATIENT_TIME, Patience};
 use crate::{Client, Connection, Error, ErrorKind, latest, stream_ref};
 use anabranch_proto::latest::produce_request::Step;
 use anabranch_proto::latest::records_client::RecordsClient;
@@ -29,10 +29,8 @@ use tonic::Status;
 /// How long the server retries a record before it returns the error to us.
 const SERVER_RETRY: Duration = Duration::from_secs(10);
 /// How long a call may owe a response before the producer tries another node, in addition to the time of its unconfirmed
-/// bytes. It exceeds [`SERVER_RETRY`].
+/// bytes. It exceeds [`SERVER_RETRY`]. See [`Patience`].
 const SHORT_SILENCE: Duration = Duration::from_secs(13);
-/// The limit instead of [`SHORT_SILENCE`] if the previous node was just as silent. See [`Patience`].
-const LONG_SILENCE: Duration = Duration::from_secs(30);
 /// The requests that wait for the connection. Each holds a record credit, and the server grants 10,000.
 const REQUESTS_MAX: usize = 1 << 20;
 /// The longest sleep. It keeps far deadlines out of the timer.
@@ -201,7 +199,7 @@ impl Driver {
     fn gives_up_at(&self) -> Option<Monotonic> {
         let since = self.silent_since?;
         let bytes = self.batcher.unanswered_bytes()?;
-        let limit = if self.patience.covers(since) { LONG_SILENCE } else { SHORT_SILENCE };
+        let limit = if self.patience.covers(since) { PATIENT_TIME } else { SHORT_SILENCE };
         Some(Monotonic::ZERO + (since - self.started) + limit + transfer_time(bytes))
     }
 
@@ -216,8 +214,8 @@ impl Driver {
     }
 
     fn end_silence(&mut self) {
-        if let Some(since) = self.silent_since.take() {
-            self.patience.note_wait(since, SHORT_SILENCE);
+        if self.silent_since.take().is_some_and(|since| since.elapsed() >= SHORT_SILENCE) {
+            self.patience.note_late();
         }
     }
 
