@@ -154,6 +154,9 @@ def the_log_and_health_name_the_frozen_one_among_the_readers_of_a_stream(_site):
         _site.begin_read("noisy", iterator)
 
     def is_named_after_a_healthy_read():
+        # Its earlier reads are evicted.
+        for _ in range(4):
+            _site.begin_read("noisy", iterator)
         _site.poll(iterator)
         is_logged = 'slow_reader="user noisy from 127.0.0.1"' in _site.server.log.read_text()
         health = operator.run("health", "--output", "json").stdout
@@ -227,9 +230,10 @@ def the_oldest_response_that_is_being_read_outlasts_the_retries_of_its_stream(_s
     client.put_record(StreamName="logs", PartitionKey="k", Data=os.urandom(10_000_000))
 
     oldest = _site.begin_read("quiet", iterator)
-    beginning = oldest.read(1 << 20)
+    beginning = bytearray()
 
     def has_evicted_after_another_read():
+        beginning.extend(oldest.read(256 << 10))
         _site.begin_read("noisy", iterator)
         return _site.metric(PRESSURE % "evicted") > 0
 

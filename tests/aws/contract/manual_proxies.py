@@ -13,13 +13,13 @@ PROXIES = ["nginx", "haproxy"]
 
 
 @contextmanager
-def manual_proxy(name, apis, folder, idle_timeout="30m"):
-    """Yields the endpoint of a proxy for three nodes."""
+def manual_proxy(name, apis, folder, idle_timeout="30m", changes=None):
+    """Yields the endpoint of a proxy for three nodes. `changes` replaces more parts of the printed settings."""
     address = free_address()
     page = (programs.ROOT / "docs/operations/network.md").read_text()
     [settings] = re.findall(f"```{name}\n(.*?)```", page, re.DOTALL)
     values = {f"node-{number}.example:4567": api.removeprefix("http://") for number, api in enumerate(apis, 1)}
-    for printed, value in (values | {"0.0.0.0:4577": address, "30m": idle_timeout}).items():
+    for printed, value in (values | {"0.0.0.0:4577": address, "30m": idle_timeout} | (changes or {})).items():
         assert printed in settings
         settings = settings.replace(printed, value)
 

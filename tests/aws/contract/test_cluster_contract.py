@@ -8,7 +8,7 @@ import pytest
 from driver_programs import each
 from manual_proxies import PROXIES, manual_proxy
 from producer_program import CORE_PRODUCERS, PRODUCERS
-from worker_group import WORKERS
+from worker_group import CORE_WORKERS, WORKERS
 
 # The mirror uses the AWS API.
 GRPC_PRODUCERS = [*CORE_PRODUCERS, "agent"]
@@ -127,3 +127,30 @@ def a_producer_leaves_a_frozen_node_behind_nginx(three_nodes, new_stream, produc
         frozen.signal(signal.SIGCONT)
     three_nodes.wait_settled()
     producer.finish()
+
+
+@each(slow=CORE_WORKERS)
+def a_worker_leaves_a_frozen_node_although_the_proxy_sends_its_checks_to_another(
+    three_nodes, new_stream, workers_of, cleanup, tmp_path
+):
+    leader = three_nodes.leader(three_nodes.coordination)
+    frozen, other = (member for member in three_nodes.running() if member is not leader)
+    stream = new_stream(1, [leader.api])
+    other_calls = f"if ($uri !~ /Consume$) {{ grpc_pass {other.api.replace('http', 'grpc')}; }}"
+    changes = {"location / {": f"location / {{ {other_calls}"}
+    proxy = manual_proxy("nginx", [frozen.api, other.api, leader.api], tmp_path, changes=changes)
+    stream.endpoints = cleanup.enter_context(proxy)
+    stream.fill(50)
+    group = workers_of(stream)
+    group.start()
+    group.wait_for_all()
+    [epoch] = group.epochs()
+
+    frozen.signal(signal.SIGSTOP)
+    try:
+        group.wait_for(lambda: any(later > epoch for later in group.epochs()), "the next join", seconds=30)
+    finally:
+        frozen.signal(signal.SIGCONT)
+    three_nodes.wait_settled()
+    stream.fill(50)
+    group.finish()

@@ -81,7 +81,7 @@ pub fn context(serving: &Serving, request: RequestId) -> RequestContext {
         numbering: anabranch_api::Numbering::None,
         spans: std::collections::BTreeMap::new(),
         stream_uid: None,
-        send_window: None,
+        outflow: None,
     }
 }
 

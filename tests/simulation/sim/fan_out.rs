@@ -3,9 +3,7 @@
 use crate::client::{RESPONSE_TIMEOUT, World, context, sequence, stream};
 use crate::node::Serving;
 use crate::reader::for_checker;
-use anabranch_api::{
-    ApiError, ChildShard, FollowState, GetRecords, GetShardIterator, IteratorStart, Kinesis, Record, SubscribeToShard,
-};
+use anabranch_api::{ApiError, ChildShard, GetShardIterator, IteratorStart, Kinesis, Record, SubscribeToShard};
 use anabranch_checker::Event;
 use anabranch_types::limits::SUBSCRIPTION_TAKEOVER_AFTER;
 use anabranch_types::{ConsumerArn, RequestId, SequenceNumber, ShardId};
@@ -22,7 +20,6 @@ const FIRST_READER: u64 = 100;
 const CALL_MS: std::ops::RangeInclusive<u64> = 500..=3_000;
 /// The time that a client needs for a message. Puts race with its join meanwhile, and its pages queue.
 const PAUSES_MS: [u64; 4] = [0, 0, 20, 150];
-const FOLLOW_WAIT: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]
 struct Reader {
@@ -128,15 +125,10 @@ impl Call {
 
     async fn follow(&mut self, serving: &Serving, request: GetShardIterator) -> Result<(), ApiError> {
         let request_context = context(serving, self.request);
-        let mut next = Some(serving.gateway.get_shard_iterator(&request_context, request).await?);
-        let mut state = FollowState::default();
-        let mut wait_max = Duration::ZERO;
-        while let Some(iterator) = next {
-            let read = GetRecords { iterator, limit: None, stream_arn: None, bytes_max: None, wait_max };
-            let page = serving.gateway.follow_chunks(&request_context, read, &mut state).await?.unpack()?;
-            self.receive(page.records, page.millis_behind_latest, page.child_shards).await;
-            next = page.next;
-            wait_max = FOLLOW_WAIT;
+        let iterator = serving.gateway.get_shard_iterator(&request_context, request).await?;
+        let mut pages = serving.gateway.follow(&request_context, iterator).await?;
+        while let Some(page) = futures::TryStreamExt::try_next(&mut pages).await? {
+            self.receive(page.records.unpack()?, page.millis_behind_latest, page.child_shards).await;
         }
         Ok(())
     }

@@ -103,7 +103,7 @@ pub async fn read(serving: Arc<Serving>, stream: StreamSelector, shard: Shard) -
     let mut next = Some(serving.gateway.get_shard_iterator(&new_context(&serving), get).await?);
     let mut ledger = Ledger::new();
     while let Some(iterator) = next {
-        let get = GetRecords { iterator, limit: None, stream_arn: None, bytes_max: None, wait_max: Duration::ZERO };
+        let get = GetRecords { iterator, limit: None, stream_arn: None, bytes_max: None };
         let output = serving.gateway.get_records(&new_context(&serving), get).await?;
         ledger.extend(output.records.iter().map(|record| (record.sequence_number, record.data.clone())));
         next = output.next;

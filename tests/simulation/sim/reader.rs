@@ -136,8 +136,7 @@ impl World {
         let (request, limit) = (RequestId(rng.random()), rng.random_range(1..=1_000));
         let read = self.any_node(rng).call(RESPONSE_TIMEOUT, move |serving| async move {
             let request_context = context(&serving, request);
-            let wait_max = Duration::ZERO;
-            let get = GetRecords { iterator, limit: Some(limit), stream_arn: None, bytes_max: None, wait_max };
+            let get = GetRecords { iterator, limit: Some(limit), stream_arn: None, bytes_max: None };
             serving.gateway.get_records(&request_context, get).await.map_err(|error| error.code)
         });
         match read.await {

@@ -172,7 +172,7 @@ async fn read(serving: Arc<Serving>) -> Result<Vec<(SequenceNumber, Bytes)>, Api
     let mut next = Some(serving.gateway.get_shard_iterator(&new_context(&serving), get).await?);
     let mut found = Vec::new();
     while let Some(iterator) = next {
-        let get = GetRecords { iterator, limit: None, stream_arn: None, bytes_max: None, wait_max: Duration::ZERO };
+        let get = GetRecords { iterator, limit: None, stream_arn: None, bytes_max: None };
         let output = serving.gateway.get_records(&new_context(&serving), get).await?;
         found.extend(output.records.iter().map(|record| (record.sequence_number, record.data.clone())));
         let is_at_tip = output.records.is_empty() && output.millis_behind_latest == 0;

@@ -13,7 +13,7 @@ use crate::encoding::Encoding;
 use crate::kinesis;
 use anabranch_api::{ApiError, ErrorCode, SubscribeToShardEvent, Subscription};
 use anabranch_http::StreamingBody;
-use anabranch_runtime::{Env, MemoryBudget, Turn};
+use anabranch_runtime::{Env, Grant, MemoryBudget};
 use anabranch_types::Monotonic;
 use anabranch_types::limits::SUBSCRIPTION_TAKEOVER_AFTER;
 use bytes::Bytes;
@@ -23,12 +23,9 @@ use hyper::body::Frame;
 use message::Message;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
-use tracing::debug;
 
 pub(crate) const MEDIA_TYPE: &str = "application/vnd.amazon.eventstream";
 
-/// Messages up to this size fit a connection's own buffers and are not charged.
-const SMALL_MESSAGE_BYTES: usize = 4 << 10;
 /// The initial payload capacity of an exception message.
 const EXCEPTION_BYTES: usize = 256;
 
@@ -44,10 +41,8 @@ const DURATION_MIN: Duration = SUBSCRIPTION_TAKEOVER_AFTER.saturating_add(Durati
 pub(crate) struct Events {
     pub(crate) subscription: Box<dyn Subscription>,
     pub(crate) encoding: Encoding,
-    /// Each message is charged to this until the client has read it (D16).
+    /// For the messages that it shares with other subscriptions (D16).
     pub(crate) memory: MemoryBudget,
-    /// Closes the connection when a slow client holds memory that others need.
-    pub(crate) connection: CancellationToken,
     /// Cancelled when the node drains.
     pub(crate) stopping: CancellationToken,
     pub(crate) env: Env,
@@ -65,8 +60,8 @@ enum Stage {
 }
 
 impl Events {
-    /// Builds the response body. It ends without an exception when the subscription expires, the node drains, an
-    /// event does not fit in memory, or [`Pacing`] ends it. The client then subscribes again after its last event.
+    /// Builds the response body. It ends without an exception when the subscription expires, the node drains, or
+    /// [`Pacing`] ends it. The client then subscribes again after its last event.
     pub(crate) fn into_body(self) -> StreamingBody {
         let messages = stream::unfold((self, Stage::Opening), |(mut events, stage)| async move {
             let (message, stage) = match stage {
@@ -107,27 +102,26 @@ impl Events {
             next = read => next,
         };
 
-        let message = match next {
+        match next {
             Ok(event) => {
                 let mut event = event?;
-                let turn = event.turn.take();
+                let grant = event.grant.take();
                 let stage = if event.child_shards.is_empty() { Stage::Running } else { Stage::ShardEnded };
                 let pacing = self.pacing.as_mut().filter(|_| Pacing::applies_to(&event));
                 let encoded = shared_message(self.encoding, event, &self.memory);
                 if let Some(pacing) = pacing {
                     pacing.count(encoded.len());
                 }
-                let charged = charged(encoded, &self.memory, &self.connection).await;
-                charged.map(|message| (Turn::hold(turn, message), stage))
+                Some((Grant::hold(grant, encoded), stage))
             }
-            // A caller that has lost its right must not hold the subscription any longer.
-            Err(error) if error.code.is_denial() => return Some((exception(self.encoding, &error), Stage::Over)),
-            Err(error) => Some((exception(self.encoding, &error), Stage::Over)),
-        };
-        if matches!(message, None | Some((_, Stage::Over))) {
-            wait_for_duration_min(env, started).await;
+            Err(error) => {
+                // A caller that has lost its right must not hold the subscription any longer.
+                if !error.code.is_denial() {
+                    wait_for_duration_min(env, started).await;
+                }
+                Some((exception(self.encoding, &error), Stage::Over))
+            }
         }
-        message
     }
 }
 
@@ -137,21 +131,6 @@ async fn wait_for_duration_min(env: &Env, started: Monotonic) {
     // Even a zero sleep yields, so ready events would keep winning the `select!`.
     if !left.is_zero() {
         env.sleep(left).await;
-    }
-}
-
-/// Charges a message until the client has read it. Returns `None` if it does not fit.
-async fn charged(message: Bytes, memory: &MemoryBudget, connection: &CancellationToken) -> Option<Bytes> {
-    if message.len() <= SMALL_MESSAGE_BYTES {
-        return Some(message);
-    }
-    let mut charge = memory.open();
-    match charge.grow_to_reclaiming(message.len()).await {
-        Ok(()) => Some(charge.hold_for_client(message, connection.clone())),
-        Err(spent) => {
-            debug!(%spent, "subscription ended: no memory for its next event");
-            None
-        }
     }
 }
 

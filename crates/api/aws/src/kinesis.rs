@@ -36,7 +36,6 @@ pub(crate) use subscribe_to_shard::{EventEncoder, encode_exception};
 
 use crate::encoding::{Encoded, Encoding};
 use anabranch_api::{ApiError, Kinesis, RequestContext, Subscription};
-use anabranch_types::Holder;
 use bytes::Bytes;
 use input::checked;
 use serde::Serialize;
@@ -46,8 +45,8 @@ use serde::Serialize;
 pub enum Output {
     /// A complete body.
     Buffered(Bytes),
-    /// A complete body with a stream's records, and the account for its memory.
-    Page(Bytes, Holder),
+    /// A complete body with a stream's records, which holds their grant.
+    Page(Bytes),
     /// A subscription, whose events are fetched one at a time.
     Events(Box<dyn Subscription>),
 }

@@ -39,13 +39,12 @@ impl KinesisService {
         let backend = self.backend.get().map_err(encoded)?;
         match kinesis::dispatch(&**backend, &call.context, operation, body).await.map_err(encoded)? {
             Output::Buffered(bytes) => Ok(Reply::ok(encoding.media_type(), bytes)),
-            Output::Page(bytes, holder) => Ok(Reply::ok(encoding.media_type(), bytes).held_by(holder)),
+            Output::Page(bytes) => Ok(Reply::ok(encoding.media_type(), bytes).charged()),
             Output::Events(subscription) => {
                 let events = Events {
                     memory: call.memory.of(subscription.holder()),
                     subscription,
                     encoding,
-                    connection: call.connection.clone(),
                     stopping: call.env.tasks.stopping(),
                     env: call.env.clone(),
                     started: call.env.clock.monotonic(),

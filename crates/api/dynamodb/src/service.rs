@@ -34,7 +34,7 @@ impl DynamoDbService {
         DynamoDbService { backend, reads: ReadMemory::new() }
     }
 
-    async fn serve(&self, Call { head, body, context, memory, connection, .. }: Call<'_>) -> Result<Reply> {
+    async fn serve(&self, Call { head, body, context, memory, evict, .. }: Call<'_>) -> Result<Reply> {
         let operation = operation(head).ok_or_else(|| {
             let message = format!("Anabranch does not support the DynamoDB operation '{:.100}'", target(head));
             Error::new("UnknownOperationException", message)
@@ -89,7 +89,7 @@ impl DynamoDbService {
         };
         // The server charges only successful replies, but a failed condition can return items too.
         charge.shrink_to(if json.len() > INLINE_BYTES { json.len() } else { 0 });
-        let body = charge.hold_for_client(json.into(), connection.clone());
+        let body = charge.hold_for_client(json.into(), evict.clone());
         Ok(Reply::error(status, code, CONTENT_TYPE, body).with_header(CRC32, checksum.into()))
     }
 }

@@ -38,9 +38,8 @@ pub(crate) struct ProduceShare {
 }
 
 impl ProduceShare {
-    pub fn new(budget_bytes: u64, waits_max: usize) -> Self {
+    pub fn new(budget_bytes: u64, waits: Arc<Semaphore>) -> Self {
         let bytes_max = (budget_bytes / SHARE_DIVISOR).min(u32::MAX.into()) as usize;
-        let waits = Arc::new(Semaphore::new(waits_max.min(Semaphore::MAX_PERMITS)));
         let quota_bytes = bytes_max - bytes_max / RESERVE_DIVISOR;
         ProduceShare { bytes: Arc::new(Semaphore::new(bytes_max)), quotas: Arc::default(), quota_bytes, waits }
     }

@@ -5,11 +5,10 @@ use crate::charged_body::{CallMemory, RequestBody};
 use crate::options::GrpcOptions;
 use crate::streaming::StreamingCalls;
 use anabranch_api::{Kinesis, Numbering, RequestContext};
-use anabranch_runtime::{Env, SendWindow};
+use anabranch_runtime::{Env, Outflow};
 use anabranch_types::{Monotonic, RequestId};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Semaphore;
 
 /// An authenticated call. It implements the service traits, and each call gets its own generated server.
 #[derive(Clone)]
@@ -24,7 +23,7 @@ pub(crate) struct Call {
     /// Lets a stream discard input that it no longer processes.
     pub body: RequestBody,
     pub bytes: CallMemory,
-    pub send_window: SendWindow,
+    pub outflow: Outflow,
     pub shared: Arc<Shared>,
     /// Its task group starts stopping when the node drains.
     pub env: Env,
@@ -34,8 +33,6 @@ pub(crate) struct Call {
 pub(crate) struct Shared {
     pub options: GrpcOptions,
     pub long_streams: StreamingCalls,
-    /// Permits for the large reads of Follow streams.
-    pub catch_ups: Arc<Semaphore>,
 }
 
 impl Call {
@@ -60,7 +57,7 @@ impl Call {
             numbering: Numbering::None,
             spans: std::collections::BTreeMap::new(),
             stream_uid: None,
-            send_window: Some(self.send_window.clone()),
+            outflow: Some(self.outflow.clone()),
         }
     }
 

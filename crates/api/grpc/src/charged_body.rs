@@ -6,7 +6,9 @@
 //! Bytes that wait for the client can be evicted: an incomplete message or an unread response. Records that Produce
 //! has accepted are being written, and cannot.
 
-use anabranch_runtime::{BudgetExhausted, Charge, ClientWait, Holder, MemoryBudget, Turn, charge_ahead};
+use anabranch_runtime::{
+    BudgetExhausted, Charge, ClientWait, Grant, Holder, MemoryBudget, UNCHARGED_BYTES_MAX, charge_ahead,
+};
 use anabranch_types::StreamName;
 use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming};
@@ -20,8 +22,6 @@ use tonic::Status;
 
 /// The most that is charged in advance, so that not every small frame locks the budget.
 const CHARGE_STEP_BYTES: usize = 16 << 10;
-/// Response chunks and decoded elements up to this size count as part of a call's fixed overhead and are not charged.
-const SMALL_PART_BYTES: usize = 4 << 10;
 
 /// A received byte is held twice: in the request, and in the command that carries its record to the log.
 pub(crate) const COST_PER_BYTE: usize = 2;
@@ -54,18 +54,16 @@ struct State {
     is_writing: bool,
     /// The data stream of a Produce call, until its backpressure has taken it.
     data_stream: Option<StreamName>,
-    /// That of the message that is being encoded.
-    turn: Option<Turn>,
-    /// The account that the records of its responses were read for.
-    records_holder: Option<Holder>,
+    /// Those of the messages that are being encoded.
+    grants: Vec<Grant>,
 }
 
-fn cost(bytes: usize) -> usize {
+pub(crate) fn cost(bytes: usize) -> usize {
     charge_ahead(bytes * COST_PER_BYTE, CHARGE_STEP_BYTES)
 }
 
 impl CallMemory {
-    /// Creates an empty charge. Cancelling `evict` ends the call or its whole connection.
+    /// Creates an empty charge. Cancelling `evict` ends the call.
     pub fn new(memory: MemoryBudget, evict: CancellationToken) -> Self {
         let state = Arc::new(Mutex::new(State {
             charge: memory.open(),
@@ -76,18 +74,21 @@ impl CallMemory {
             wait: None,
             is_writing: false,
             data_stream: None,
-            turn: None,
-            records_holder: None,
+            grants: Vec::new(),
         }));
         CallMemory { state, evict }
     }
 
-    /// Charges the call to `holder` from now on: first to its user, and then to the stream whose records it returns.
+    /// Charges the call to `holder` from now on.
     pub fn set_holder(&self, holder: Holder) {
         let mut state = self.state.lock();
-        state.records_holder = matches!(holder, Holder::Stream(_) | Holder::Consumer(..)).then(|| holder.clone());
         state.elements.transfer(holder.clone());
         state.charge.transfer(holder);
+    }
+
+    /// Adds `charge`, which covers bytes that are still to arrive.
+    pub fn absorb(&self, charge: Charge) {
+        self.state.lock().charge.absorb(charge);
     }
 
     /// Charges received bytes. They are evictable until their message is taken or the request is complete.
@@ -142,7 +143,7 @@ impl CallMemory {
     pub fn decoding(&self, message_bytes: usize, elements: usize) -> Result<(), BudgetExhausted> {
         let mut state = self.state.lock();
         state.message_bytes = message_bytes;
-        state.elements.grow_to((elements * COST_PER_ELEMENT).saturating_sub(SMALL_PART_BYTES))
+        state.elements.grow_to((elements * COST_PER_ELEMENT).saturating_sub(UNCHARGED_BYTES_MAX))
     }
 
     /// The budget that the call is charged to.
@@ -182,37 +183,30 @@ impl CallMemory {
         self.budget().wait_for_client(bytes, self.evict.clone())
     }
 
-    /// Makes `turn` last until the next response chunk is written.
-    pub fn send_next_in(&self, turn: Option<Turn>) {
-        if turn.is_some() {
-            self.state.lock().turn = turn;
+    /// Makes `grant` cover the next response chunk.
+    pub fn send_next_with(&self, grant: Option<Grant>) {
+        if let Some(grant) = grant {
+            self.state.lock().grants.push(grant);
         }
     }
 
     /// Charges a response chunk until the client has read it.
     pub fn outgoing(&self, part: Bytes) -> Result<Bytes, BudgetExhausted> {
-        // A large record may have compressed to a small chunk, whose turn must end too.
-        let turn = self.state.lock().turn.take();
-        if part.len() <= SMALL_PART_BYTES {
+        let mut grants = std::mem::take(&mut self.state.lock().grants);
+        if part.len() <= UNCHARGED_BYTES_MAX {
             return Ok(part);
         }
-        Ok(Turn::hold(turn, self.charge_chunk(part.len())?.hold_for_client(part, self.evict.clone())))
-    }
-
-    /// A chunk of records replaces their larger charge, which has just ended. Another read may have taken that room in the
-    /// account since, so only the whole budget limits such a chunk.
-    fn charge_chunk(&self, bytes: usize) -> Result<Charge, BudgetExhausted> {
-        let budget = self.budget();
-        let Some(holder) = self.state.lock().records_holder.clone() else { return budget.charge(bytes) };
-        let mut charge = budget.of(Holder::Node).charge(bytes)?;
-        charge.transfer(holder);
-        Ok(charge)
+        // tonic ends a chunk after its first large message, so any earlier ones are small.
+        match grants.pop() {
+            Some(grant) => Ok(Grant::hold(Some(grant), part)),
+            None => Ok(self.budget().charge(part.len())?.hold_for_client(part, self.evict.clone())),
+        }
     }
 
     /// Like [`CallMemory::outgoing`], for a chunk that the client must receive. It takes over the charge of a
     /// completed request, and is sent even if that charge cannot grow.
     pub fn outgoing_unconditionally(&self, part: Bytes, request_charge: Option<Charge>) -> Bytes {
-        if part.len() <= SMALL_PART_BYTES {
+        if part.len() <= UNCHARGED_BYTES_MAX {
             return part;
         }
         let mut charge = request_charge.unwrap_or_else(|| self.open_charge());
@@ -283,7 +277,6 @@ pub(crate) fn no_memory() -> Status {
 mod tests {
     use super::*;
     use anabranch_runtime::SLOW_AFTER;
-    use futures::FutureExt;
 
     fn call(memory: &MemoryBudget) -> (CallMemory, CancellationToken) {
         let connection = CancellationToken::new();
@@ -339,7 +332,7 @@ mod tests {
         let (bytes, _) = call(&memory);
         assert_eq!(bytes.decoding(0, 1_000), Err(BudgetExhausted));
         bytes.decoding(0, 500).expect("it fits");
-        assert_eq!(memory.free_bytes(), 100_000 - (500 * COST_PER_ELEMENT - SMALL_PART_BYTES));
+        assert_eq!(memory.free_bytes(), 100_000 - (500 * COST_PER_ELEMENT - UNCHARGED_BYTES_MAX));
         bytes.take_message_bytes();
         assert_eq!(memory.free_bytes(), 100_000);
     }
@@ -366,28 +359,15 @@ mod tests {
     }
 
     #[test]
-    fn a_turn_ends_with_the_next_chunk_of_any_size() {
-        for bytes in [1, SMALL_PART_BYTES + 1] {
-            let memory = CallMemory::new(MemoryBudget::unbounded(), CancellationToken::new());
-            let (turn, written) = Turn::of_own_call();
-            let mut written = std::pin::pin!(written);
-            memory.send_next_in(Some(turn));
-            let chunk = memory.outgoing(vec![0; bytes].into());
-            assert_eq!(written.as_mut().now_or_never().is_none(), bytes > SMALL_PART_BYTES);
-            drop(chunk);
-            assert!(written.now_or_never().is_some());
-        }
-    }
-
-    #[test]
-    fn records_that_were_read_are_sent_although_their_account_has_filled() {
-        let holder = Holder::Stream(anabranch_types::StreamUid(1));
+    fn a_grant_passes_to_the_next_chunk_although_its_account_has_filled() {
         let budget = MemoryBudget::new(100_000);
-        let _other_reads = budget.of(holder.clone()).charge(75_000).expect("it fits");
+        let stream = budget.of(Holder::Stream(anabranch_types::StreamUid(1)));
         let memory = CallMemory::new(budget.clone(), CancellationToken::new());
-        memory.set_holder(holder);
-        let chunk = memory.outgoing(vec![0; 20_000].into());
-        assert!(chunk.is_ok() && budget.free_bytes() == 5_000);
-        assert!(memory.outgoing(vec![0; 20_000].into()).is_err());
+        memory.send_next_with(stream.try_grant(4_000));
+        let _other_reads = stream.charge(70_000).expect("it fits");
+        let chunk = memory.outgoing(vec![0; 20_000].into()).expect("it needs no charge of its own");
+        assert_eq!(budget.free_bytes(), 10_000);
+        drop(chunk);
+        assert_eq!(budget.free_bytes(), 30_000);
     }
 }

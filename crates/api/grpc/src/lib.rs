@@ -4,9 +4,10 @@
 //! rule about streams is that Produce keeps the order of each partition key. Connections, TLS and draining belong to
 //! `anabranch-http`.
 //!
-//! Start with `router.rs`, then read a service in `services/`. The streaming methods are in `produce.rs`, `follow.rs`
-//! and `subscribe.rs`.
+//! Start with `router.rs`, then read a service in `services/`. `streaming.rs` runs the streaming methods. Produce and
+//! Follow have files of their own.
 
+mod admission;
 mod auth;
 mod backpressure;
 mod call;
@@ -25,7 +26,6 @@ mod request_messages;
 mod router;
 mod services;
 mod streaming;
-mod subscribe;
 mod wire;
 
 pub use metrics::describe as describe_metrics;

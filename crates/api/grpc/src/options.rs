@@ -44,15 +44,8 @@ pub struct GrpcLimits {
     pub produce_bytes: u64,
     /// The records that a Produce stream may have pending.
     pub produce_records: u64,
-    /// The most Produce streams that wait for memory. Each can hold an HTTP/2 window of unread bytes.
-    pub produce_waits_max: usize,
     /// The data and key bytes in one Follow message. A larger record is sent alone.
     pub follow_bytes: u64,
-    /// The data and key bytes that a Follow stream reads at once while it is behind. A fast stream reads up to four
-    /// times as much.
-    pub catch_up_bytes: u64,
-    /// The most Follow streams that hold such a read. The others read one message at a time.
-    pub catch_ups_max: usize,
 }
 
 impl Default for GrpcLimits {
@@ -63,10 +56,7 @@ impl Default for GrpcLimits {
             public_streams_max: 1_024,
             produce_bytes: 4 << 20,
             produce_records: 10_000,
-            produce_waits_max: 64,
             follow_bytes: 256 << 10,
-            catch_up_bytes: 2 << 20,
-            catch_ups_max: 8,
         }
     }
 }
@@ -82,9 +72,6 @@ pub struct GrpcTimeouts {
     pub produce_record_max: Duration,
     /// The time that Produce gets to finish its pending records once the node drains.
     pub produce_drain: Duration,
-    /// How long a Follow read waits at the tip on the leader. A node that is cut off ends the call within about twice this
-    /// and the read timeout, which must stay below the 30 s of I16.
-    pub follow_wait: Duration,
 }
 
 impl Default for GrpcTimeouts {
@@ -94,7 +81,6 @@ impl Default for GrpcTimeouts {
             produce_record: Duration::from_secs(30),
             produce_record_max: Duration::from_secs(300),
             produce_drain: Duration::from_secs(5),
-            follow_wait: Duration::from_secs(8),
         }
     }
 }

@@ -3,6 +3,7 @@
 //! tonic would decompress and decode outside the memory budget. It gets one whole, uncompressed message at a time,
 //! and decodes that before it polls for the next. Our own servers get the message through an [`Inbox`], without a copy.
 
+use crate::admission::Admission;
 use crate::backpressure::Backpressure;
 use crate::charged_body::{COST_PER_BYTE, CallMemory, RequestBody, no_memory};
 use crate::element_count::RequestType;
@@ -37,6 +38,7 @@ pub(crate) struct RequestMessages {
     unprepared: Option<(Framed, usize)>,
     /// Set if the call waits for memory instead of failing.
     pub backpressure: Option<Backpressure>,
+    pub admission: Option<Admission>,
     /// `None` for reflection, whose server has tonic's codec.
     inbox: Option<Inbox>,
     /// The call's timeout and its grace, until the first message has arrived.
@@ -57,6 +59,7 @@ impl RequestMessages {
             is_chunk_charged: true,
             unprepared: None,
             backpressure: None,
+            admission: None,
             inbox: None,
             timeout: None,
         }
@@ -127,6 +130,9 @@ impl RequestMessages {
             self.chunk = Bytes::new();
             if let Some(backpressure) = &mut self.backpressure {
                 ready!(backpressure.poll_turn(cx, self.framing.declared()));
+            }
+            if let Some(admission) = &mut self.admission {
+                ready!(admission.poll(cx, self.framing.declared()))?;
             }
             let Some(frame) = ready!(self.body.poll_frame(cx)).transpose()? else {
                 self.complete();

@@ -1,5 +1,6 @@
 //! Routes a request to its service, and sets up its identity, deadline and memory charge.
 
+use crate::admission::Admission;
 use crate::auth::Authenticator;
 use crate::backpressure::{Backpressure, ProduceShare};
 use crate::call::{Call, Shared, new_request_id};
@@ -98,16 +99,14 @@ pub struct GrpcApi {
 impl GrpcApi {
     /// Creates the API. Its tasks run in the server's API task group, not in that of `env`.
     pub fn new(backend: Backend<dyn Kinesis>, options: GrpcOptions, env: Env) -> Self {
-        let semaphore = |max: usize| Arc::new(Semaphore::new(max.min(Semaphore::MAX_PERMITS)));
         let long_streams = StreamingCalls::new(options.limits.long_streams_max, &env.pools);
-        let public_streams = semaphore(options.limits.public_streams_max);
-        let catch_ups = semaphore(options.limits.catch_ups_max);
+        let public_streams = Arc::new(Semaphore::new(options.limits.public_streams_max.min(Semaphore::MAX_PERMITS)));
         let authenticator = Authenticator::new(&options);
         let reflection = Reflection::new();
         GrpcApi {
             backend,
             authenticator,
-            shared: Arc::new(Shared { options, long_streams, catch_ups }),
+            shared: Arc::new(Shared { options, long_streams }),
             public_streams,
             produce_share: OnceLock::new(),
             reflection,
@@ -130,8 +129,8 @@ impl GrpcApi {
     }
 
     fn backpressure(&self, connection: &ConnectionContext, memory: CallMemory) -> Backpressure {
-        let GrpcOptions { limits, timeouts, .. } = &self.shared.options;
-        let new = || ProduceShare::new(connection.memory.usage().bytes_max, limits.produce_waits_max);
+        let timeouts = &self.shared.options.timeouts;
+        let new = || ProduceShare::new(connection.memory.usage().bytes_max, Arc::clone(&connection.waits));
         Backpressure::new(self.produce_share.get_or_init(new).clone(), memory, self.env.clone(), timeouts.request)
     }
 
@@ -177,6 +176,7 @@ impl GrpcApi {
                 let mut body = messages(self.shared.options.limits.message_bytes_max);
                 let is_produce = parts.uri.path().strip_prefix('/') == Some(PRODUCE);
                 body.backpressure = is_produce.then(|| self.backpressure(&connection, bytes.clone()));
+                body.admission = (!is_produce).then(|| Admission::new(bytes.clone(), Arc::clone(&connection.waits)));
                 body
             }
             _ => return Err(no_such_service()),
@@ -203,7 +203,7 @@ impl GrpcApi {
             accepts_compressed: parts.headers.get("anabranch-compressed").is_some_and(|codec| codec == "zstd"),
             body: shared_body,
             bytes,
-            send_window: connection.send_window(),
+            outflow: connection.outflow,
             shared: Arc::clone(&self.shared),
             env: Env { tasks: connection.tasks, ..self.env.clone() },
         };
@@ -242,11 +242,11 @@ impl Http2Protocol for GrpcApi {
             record_rpc(span.span(), RpcSystem::Grpc, known_method, connection.origin.address);
             observation.span = keep_if_traced(|| span.span().clone());
             let bytes = if matches!(method, REFLECT | REFLECT_ALPHA) {
-                // An unauthenticated caller may share its connection with authenticated ones, so eviction ends only
-                // this call.
+                // An unauthenticated caller may share its connection with authenticated ones, so eviction must
+                // never close that.
                 CallMemory::new(connection.unauthenticated_memory.clone(), connection.tasks.stopping().child_token())
             } else {
-                CallMemory::new(connection.memory.clone(), connection.close.clone())
+                CallMemory::new(connection.memory.clone(), connection.outflow.evict().clone())
             };
             let result = match self.permit_for(method) {
                 Ok(permit) => {

@@ -5,16 +5,17 @@
 use crate::call::Call;
 use crate::errors::CallError;
 use anabranch_api::expired_token;
-use anabranch_runtime::{Holder, OnFailure, Pool, PoolUnit, Pools, Share, Turn};
+use anabranch_runtime::{Grant, Holder, OnFailure, Pool, PoolUnit, Pools, Share};
 use anabranch_telemetry::{keep_if_traced, trace_only_first_reads};
-use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
+use futures::stream::{self, BoxStream, Stream, StreamExt, TryStreamExt};
 use std::future::Future;
+use std::pin::pin;
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Response, Status};
 use tracing::{Instrument, Span};
 
 /// The messages buffered between a task and its connection.
-pub(crate) const BUFFERED_MESSAGES_MAX: usize = 2;
+const BUFFERED_MESSAGES_MAX: usize = 2;
 
 pub(crate) type ResponseStream<T> = BoxStream<'static, Result<T, Status>>;
 
@@ -116,17 +117,42 @@ where
     open(call, permit, name, run)
 }
 
-/// Passes the turn of each message to the chunk that tonic encodes from it.
-pub(crate) fn in_turns<T: Send + 'static>(
+/// [`open_reader`] for `messages` that tonic encodes. Each grant passes to the chunk that holds its message.
+pub(crate) fn open_encoded<T: Send + 'static>(
     call: &Call,
-    messages: ResponseStream<(T, Option<Turn>)>,
-) -> ResponseStream<T> {
+    permit: Permit,
+    name: &'static str,
+    messages: impl Stream<Item = Result<(T, Option<Grant>), CallError>> + Send + 'static,
+) -> Response<ResponseStream<T>> {
+    let sender = call.clone();
+    let run = |queue| async move { send_all(&sender, messages, &queue).await };
     let memory = call.bytes.clone();
-    let pass_turn = move |(message, turn)| {
-        memory.send_next_in(turn);
+    let pass_grant = move |(message, grant)| {
+        memory.send_next_with(grant);
         message
     };
-    messages.map_ok(pass_turn).boxed()
+    open_reader(call, permit, name, run).map(|messages| messages.map_ok(pass_grant).boxed())
+}
+
+/// Queues `messages` until they end or the client is gone. It takes the next one only once the last is queued.
+///
+/// # Errors
+/// The final status after an error in `messages`, and those of [`while_open`].
+pub(crate) async fn send_all<T>(
+    call: &Call,
+    messages: impl Stream<Item = Result<T, CallError>>,
+    queue: &mpsc::Sender<T>,
+) -> Result<(), Status> {
+    let sending = async {
+        let mut messages = pin!(messages);
+        while let Some(message) = messages.try_next().await.map_err(|error| error.to_status())? {
+            if queue.send(message).await.is_err() {
+                break;
+            }
+        }
+        Ok(())
+    };
+    while_open(call, queue, sending).await?.unwrap_or(Ok(()))
 }
 
 /// Yields the messages and then the status. A task that ends without a status was aborted by a drain.

@@ -149,7 +149,8 @@ impl HttpServer {
             needs_signature.then(|| self.verifier.check_head_in(None, head, OWN_SIGNING_NAME, self.env.clock.wall()));
         let claim = claim.transpose().map_err(unauthenticated)?;
         let holder = connection.last_signer.holder_for(claim.as_ref().and_then(Claim::user));
-        let mut collected = self.reader.of_client(holder, connection).collect(body).await.map_err(unreadable)?;
+        let reader = self.reader.of_client(holder, connection);
+        let mut collected = reader.admit_and_collect(body, head.version).await.map_err(unreadable)?;
         let mut caller = Principal::anonymous(connection.origin);
         if let Some(claim) = claim {
             let user = claim.user();
@@ -185,7 +186,7 @@ fn outcome(status: StatusCode) -> Outcome<'static> {
 }
 
 fn unreadable(error: BodyError) -> EndpointResponse {
-    if error == BodyError::NoMemory {
+    if matches!(error, BodyError::NotAdmitted | BodyError::NoMemory) {
         return admin_error(StatusCode::SERVICE_UNAVAILABLE, "Unavailable", "The node has no memory for the body.");
     }
     admin_error(StatusCode::BAD_REQUEST, "UnreadableBody", "The body cannot be read.")

@@ -1,18 +1,23 @@
 //! Buffers a request body and hashes it as it arrives.
 //!
-//! Memory is charged for the bytes received, not for the declared length. A client must therefore send what it wants
-//! to occupy.
+//! Memory is charged for the bytes received. Only for its first second does a large body have what it has declared, so
+//! a client must send what it wants to keep.
 
 use crate::connection::ConnectionState;
 use crate::options::{HttpLimits, HttpTimeouts};
 use crate::sigv4::BodyHash;
-use anabranch_runtime::{Charge, Holder, MemoryBudget, ReceiveBuffer, charge_ahead};
+use anabranch_runtime::{
+    Charge, ClientWait, Holder, MemoryBudget, ReceiveBuffer, SLOW_AFTER, UNADMITTED_BYTES_MAX, charge_ahead,
+};
 use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
+use http::Version;
 use http_body_util::BodyExt;
 use hyper::body::Body;
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, timeout_at};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep_until, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 /// The most that is charged in advance, so that not every small frame locks the budget.
@@ -42,6 +47,8 @@ pub(crate) struct Collected {
 pub(crate) enum BodyError {
     /// It exceeds the size limit.
     TooLarge,
+    /// It got no memory in time, and none of it was read.
+    NotAdmitted,
     /// The budget is exhausted, or faster requests reclaimed this one's share.
     NoMemory,
     /// It stalled, or arrived below the minimum rate.
@@ -54,6 +61,8 @@ pub(crate) enum BodyError {
 #[derive(Debug, Clone)]
 pub(crate) struct BodyReader {
     pub(crate) memory: MemoryBudget,
+    /// See [`HttpLimits::waiting_bodies_max`].
+    pub(crate) waits: Arc<Semaphore>,
     bytes_max: usize,
     grace: Duration,
     bytes_per_second_min: u32,
@@ -64,6 +73,7 @@ impl BodyReader {
     pub(crate) fn new(limits: &HttpLimits, timeouts: &HttpTimeouts, memory: MemoryBudget, hashing: bool) -> Self {
         BodyReader {
             memory,
+            waits: Arc::new(Semaphore::new(limits.waiting_bodies_max)),
             bytes_max: limits.body_bytes_max,
             grace: timeouts.body_grace,
             bytes_per_second_min: timeouts.body_bytes_per_second_min.max(1),
@@ -73,18 +83,42 @@ impl BodyReader {
 
     /// The same reader, whose bodies count against `holder` and a client at `address`.
     pub(crate) fn of_client(&self, holder: Holder, connection: &ConnectionState) -> Self {
-        BodyReader { memory: connection.memory_of(&self.memory, holder), ..*self }
+        BodyReader { memory: connection.memory_of(&self.memory, holder), waits: Arc::clone(&self.waits), ..*self }
+    }
+
+    /// Like [`BodyReader::collect`], but a large body first waits for its memory.
+    pub(crate) async fn admit_and_collect<B: Body<Data = Bytes> + Unpin>(
+        &self,
+        body: &mut B,
+        version: Version,
+    ) -> Result<Collected, BodyError> {
+        let declared = body.size_hint().exact().and_then(|bytes| usize::try_from(bytes).ok());
+        let Some(bytes) = declared.filter(|bytes| UNADMITTED_BYTES_MAX < *bytes && *bytes <= self.bytes_max) else {
+            return self.collect(body).await;
+        };
+        let waits = (version >= Version::HTTP_2).then_some(&*self.waits);
+        // Boxed, so that small requests do not carry the wait.
+        let charge = Box::pin(self.memory.admit(cost(bytes), waits)).await.map_err(|_| BodyError::NotAdmitted)?;
+        Box::pin(self.collect_into(body, charge, true)).await
     }
 
     /// Reads `body` to its end. A body of one frame is not copied. Any other is usually copied once. Not cancel-safe.
     pub(crate) async fn collect<B: Body<Data = Bytes> + Unpin>(&self, body: &mut B) -> Result<Collected, BodyError> {
+        self.collect_into(body, self.memory.open(), false).await
+    }
+
+    async fn collect_into<B: Body<Data = Bytes> + Unpin>(
+        &self,
+        body: &mut B,
+        mut charge: Charge,
+        mut is_admitted: bool,
+    ) -> Result<Collected, BodyError> {
         let declared = body.size_hint().exact();
         if declared.is_some_and(|bytes| bytes > self.bytes_max as u64) {
             return Err(BodyError::TooLarge);
         }
 
-        let mut charge = self.memory.open();
-        let mut client_wait = None;
+        let mut client_wait: Option<ClientWait> = None;
         let reclaimed = CancellationToken::new();
         let mut hash = self.hashing.then(|| Context::new(&SHA256));
         let mut chunks = Chunks::new(declared.map(|bytes| bytes as usize));
@@ -93,6 +127,12 @@ impl BodyReader {
             let next = tokio::select! {
                 biased;
                 next = self.next(body, started, chunks.len()) => next?,
+                () = sleep_until(started + SLOW_AFTER), if is_admitted => {
+                    is_admitted = false;
+                    charge.lapse(cost(chunks.len()));
+                    client_wait.iter().for_each(|wait| wait.set_bytes(charge.bytes()));
+                    continue;
+                }
                 () = reclaimed.cancelled() => return Err(BodyError::NoMemory),
             };
             let Some(data) = next else { break };
@@ -192,11 +232,12 @@ impl Chunks {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use anabranch_runtime::SLOW_AFTER;
     use futures::StreamExt;
     use http_body_util::{Full, StreamBody};
-    use hyper::body::Frame;
+    use hyper::body::{Frame, SizeHint};
     use std::convert::Infallible;
+    use std::pin::Pin;
+    use std::task::{self, Poll};
 
     fn reader() -> BodyReader {
         let limits = HttpLimits { body_bytes_max: 100_000, ..HttpLimits::default() };
@@ -280,6 +321,55 @@ mod tests {
         let begun = Instant::now();
         let collected = reader.collect(&mut StreamBody::new(start.chain(futures::stream::pending()))).await;
         assert_eq!((collected.err(), begun.elapsed().as_secs()), (Some(BodyError::TooSlow), 30));
+    }
+
+    /// A body that declares `bytes`, and sends nothing.
+    struct Silent(u64);
+
+    impl Body for Silent {
+        type Data = Bytes;
+        type Error = Infallible;
+
+        fn poll_frame(
+            self: Pin<&mut Self>,
+            _: &mut task::Context<'_>,
+        ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+            Poll::Pending
+        }
+
+        fn size_hint(&self) -> SizeHint {
+            SizeHint::with_exact(self.0)
+        }
+    }
+
+    fn reader_of(holder: Holder) -> BodyReader {
+        reader().of_client(holder, &ConnectionState::default())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_large_body_waits_for_memory_for_three_seconds_and_over_http2_needs_a_permit() {
+        for (version, permits, seconds) in [(Version::HTTP_11, 0, 3), (Version::HTTP_2, 1, 3), (Version::HTTP_2, 0, 0)]
+        {
+            let reader = BodyReader { waits: Arc::new(Semaphore::new(permits)), ..reader_of(Holder::Anonymous) };
+            let _others = reader.memory.charge(300_000).expect("it is free");
+            let begun = Instant::now();
+            let collected = reader.admit_and_collect(&mut Silent(100_000), version).await;
+            assert_eq!((collected.err(), begun.elapsed().as_secs()), (Some(BodyError::NotAdmitted), seconds));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_admission_lapses_after_a_second_and_a_claim_reserves_nothing() {
+        for (holder, reserved) in [(Holder::User("alice".into()), cost(100_000)), (Holder::Claimed("alice".into()), 0)]
+        {
+            let reader = reader_of(holder);
+            let mut body = Silent(100_000);
+            let mut collecting = Box::pin(reader.admit_and_collect(&mut body, Version::HTTP_11));
+            assert!(futures::poll!(&mut collecting).is_pending());
+            assert_eq!(reader.memory.free_bytes(), 400_000 - reserved);
+            assert!(tokio::time::timeout(2 * SLOW_AFTER, &mut collecting).await.is_err());
+            assert_eq!(reader.memory.free_bytes(), 400_000);
+        }
     }
 
     /// Sends 100,000 bytes in 5 s, and starts again after each rejection.

@@ -4,6 +4,7 @@
 
 mod activity;
 mod batching;
+mod calls;
 mod last_signer;
 mod late_streams;
 mod lifetime;
@@ -20,11 +21,13 @@ pub use slots::ConnectionMemory;
 pub(crate) use slots::ConnectionSlots;
 pub(crate) use state::ConnectionState;
 
-use crate::protocol::ConnectionContext;
+use crate::protocol::{ConnectionContext, ProtocolBody};
+use crate::response::BufferedBody;
 use crate::server::HttpServer;
-use activity::{Activity, OpenRequest, Status, TrackedIo};
+use activity::{Activity, Status, TrackedIo};
 use anabranch_runtime::{Holder, TaskGroup};
 use batching::BatchingIo;
+use calls::Sending;
 use futures::FutureExt;
 use futures::future::OptionFuture;
 use http::{Request, Response, Version};
@@ -56,24 +59,29 @@ struct Requests {
 }
 
 impl Requests {
+    /// An HTTP/2 request has `sending`.
     fn respond(
         &self,
         request: Request<Incoming>,
+        sending: Option<Arc<Sending>>,
     ) -> impl Future<Output = Result<Response<TrackedBody>, Infallible>> + Send + use<> {
         let version = request.version();
         let open = self.activity.begin_request(version == Version::HTTP_2);
         self.state.slot.begin_request();
         let lifetime = self.lifetime.clone().inspect(|lifetime| lifetime.begin_request(&request));
         let server = Arc::clone(&self.server);
-        let state = self.state.clone();
+        let mut state = self.state.clone();
+        if let Some(sending) = &sending {
+            state.outflow = sending.outflow.clone();
+        }
         let client_name = self.client_name.clone();
         async move {
             let started = server.env.clock.monotonic();
-            let mut response = server.dispatch(request, state, client_name, open).await;
+            let mut response = server.dispatch(request, state, client_name).await;
             if let Some(lifetime) = lifetime {
                 lifetime.mark_response(version, &mut response, started, server.env.clock.monotonic());
             }
-            Ok(response)
+            Ok(response.map(|body| TrackedBody::new(body, open, sending)))
         }
     }
 
@@ -190,18 +198,15 @@ impl HttpServer {
         request: Request<Incoming>,
         state: ConnectionState,
         client_name: Option<Arc<str>>,
-        open: OpenRequest,
-    ) -> Response<TrackedBody> {
+    ) -> Response<Either<BufferedBody, ProtocolBody>> {
         let (head, body) = request.into_parts();
         let protocol = self.protocol.as_ref().filter(|it| head.version == Version::HTTP_2 && it.matches(&head));
         let protocol = protocol.filter(|_| self.admits_protocol(&head, &state));
         let request = Request::from_parts(head, body);
         let Some(protocol) = protocol else {
             return self.handle_on(request, &state).await.map(|body| match body {
-                Either::Left(buffered) => TrackedBody::new(Either::Left(buffered), open),
-                Either::Right(stream) => {
-                    TrackedBody::new(Either::Right(stream.map_err(Into::into).boxed_unsync()), open)
-                }
+                Either::Left(buffered) => Either::Left(buffered),
+                Either::Right(stream) => Either::Right(stream.map_err(Into::into).boxed_unsync()),
             });
         };
         let context = ConnectionContext {
@@ -209,10 +214,11 @@ impl HttpServer {
             origin: state.origin,
             memory: state.memory_of(&self.options.memory, Holder::Anonymous),
             unauthenticated_memory: self.unauthenticated_reader.memory.clone(),
-            close: state.close.clone(),
+            waits: Arc::clone(&self.reader.waits),
+            outflow: state.outflow.clone(),
             tasks: self.api_tasks(),
             state,
         };
-        protocol.serve(request, context).await.map(|body| TrackedBody::new(Either::Right(body), open))
+        protocol.serve(request, context).await.map(Either::Right)
     }
 }

@@ -10,7 +10,7 @@
 
 use crate::connection::ConnectionState;
 use crate::missing_service::is_for_s3;
-use crate::response::{NO_MEMORY, ResponseBody, SMALL_RESPONSE_BYTES, buffered, full_body};
+use crate::response::{NO_MEMORY, ResponseBody, buffered, full_body};
 use crate::server::{HttpServer, reads_own_path};
 use crate::unauthenticated::is_charged;
 use anabranch_runtime::BudgetExhausted;
@@ -120,7 +120,7 @@ impl HttpServer {
         connection: &ConnectionState,
     ) -> Response<ResponseBody> {
         let response = endpoint.await;
-        let is_small = response.body.len() <= SMALL_RESPONSE_BYTES;
+        let is_small = response.body.len() <= anabranch_runtime::UNCHARGED_BYTES_MAX;
         if is_small && !is_charged(head, connection) {
             return response.into_http();
         }

@@ -67,8 +67,10 @@ pub struct HttpLimits {
     pub concurrent_streams_max: u32,
     /// The flow-control window of an HTTP/2 stream.
     pub stream_window_bytes: u32,
-    /// The flow-control window of an HTTP/2 connection. It must exceed the windows of the 64 Produce streams that may
-    /// wait for memory, or they would block the streams whose turn it is.
+    /// The most HTTP/2 requests that wait for memory. Each can hold a window of unread bytes.
+    pub waiting_bodies_max: usize,
+    /// The flow-control window of an HTTP/2 connection. It must exceed the windows of the requests that may wait, or they
+    /// would block the streams whose turn it is.
     pub connection_window_bytes: u32,
 }
 
@@ -80,6 +82,7 @@ impl Default for HttpLimits {
             connections_max: 10_000,
             concurrent_streams_max: 256,
             stream_window_bytes: 1 << 20,
+            waiting_bodies_max: 64,
             connection_window_bytes: 68 << 20,
         }
     }

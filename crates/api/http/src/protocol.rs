@@ -5,7 +5,7 @@
 use crate::backend::{self, Backend};
 use crate::connection::ConnectionState;
 use anabranch_api::{ApiError, Origin, Principal};
-use anabranch_runtime::{MemoryBudget, SendWindow, TaskGroup};
+use anabranch_runtime::{MemoryBudget, Outflow, TaskGroup};
 use bytes::Bytes;
 use http::request::Parts;
 use http::{Request, Response};
@@ -15,7 +15,7 @@ use std::error::Error;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use tokio_util::sync::CancellationToken;
+use tokio::sync::Semaphore;
 
 /// The body of a protocol's response. It may last as long as its connection.
 pub type ProtocolBody = UnsyncBoxBody<Bytes, Box<dyn Error + Send + Sync>>;
@@ -42,8 +42,10 @@ pub struct ConnectionContext {
     pub memory: MemoryBudget,
     /// The separate budget for calls that need no credentials.
     pub unauthenticated_memory: MemoryBudget,
-    /// Closes the connection when cancelled. Use it when a slow client holds memory that others need.
-    pub close: CancellationToken,
+    /// A request needs one of these to wait for memory with an unread body.
+    pub waits: Arc<Semaphore>,
+    /// That of this request.
+    pub outflow: Outflow,
     /// For work that outlives the response head. When this group is stopping, the node is draining and
     /// the connection closes after its open calls.
     pub tasks: TaskGroup,
@@ -57,10 +59,6 @@ impl ConnectionContext {
     /// ServiceUnavailable if the node is starting, or was draining when the connection opened.
     pub fn resolve<T: ?Sized>(&self, backend: &Backend<T>) -> Result<Arc<T>, ApiError> {
         if self.state.opened_during_drain { Err(backend::draining()) } else { backend.get().cloned() }
-    }
-
-    pub fn send_window(&self) -> SendWindow {
-        self.state.send_window.clone()
     }
 
     /// Records that `caller` has authenticated. The connection counts against its first caller.

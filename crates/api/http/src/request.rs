@@ -6,14 +6,14 @@ use crate::body::{self, BodyError, Collected};
 use crate::connection::ConnectionState;
 use crate::gzip::{GzipError, gunzip, is_gzip};
 use crate::metrics;
-use crate::response::{NO_MEMORY, ResponseBody, SMALL_RESPONSE_BYTES, needs_chunks};
+use crate::response::{NO_MEMORY, ResponseBody, needs_chunks};
 use crate::server::HttpServer;
 use crate::service::{Call, OperationInfo, RETRY_AFTER, Rejection, Reply, Service, transfer_grace};
 use crate::sigv4::{BodyHash, Claim, Signer};
 use crate::unauthenticated::head_bytes;
 use crate::{backend, cors, dates, missing_service, trace};
 use anabranch_api::{ApiError, ErrorCode, Numbering, Principal, RequestContext};
-use anabranch_runtime::{Charge, DeferredSpan, Env, Holder};
+use anabranch_runtime::{Charge, DeferredSpan, Env, Holder, UNCHARGED_BYTES_MAX};
 use anabranch_telemetry::GaugeGuard;
 use anabranch_telemetry::fields::SPAN_KIND;
 use anabranch_telemetry::{continue_trace, keep_if_traced, record_response};
@@ -175,7 +175,7 @@ impl HttpServer {
         let user = claim.as_ref().ok().and_then(Claim::user);
         let collected = if claim.is_ok() {
             let holder = connection.last_signer.holder_for(user.clone());
-            self.reader.of_client(holder, connection).collect(body).await
+            self.reader.of_client(holder, connection).admit_and_collect(body, head.version).await
         } else {
             self.collect_unauthenticated(head, body, connection).await
         };
@@ -184,6 +184,7 @@ impl HttpServer {
             Err(body_error) => {
                 let progress = match body_error {
                     BodyError::TooLarge if has_length => BodyProgress::NotStarted,
+                    BodyError::NotAdmitted => BodyProgress::NotStarted,
                     BodyError::TooSlow => BodyProgress::TimedOut,
                     BodyError::TooLarge | BodyError::NoMemory | BodyError::Broken => BodyProgress::Partial,
                 };
@@ -226,7 +227,7 @@ impl HttpServer {
                 numbering: Numbering::None,
                 spans: std::collections::BTreeMap::new(),
                 stream_uid: None,
-                send_window: None,
+                outflow: None,
             };
             if let Some(reply) = exchange.service.call_unsigned(&body, &context, self.env.clock.wall()) {
                 return reply;
@@ -312,13 +313,14 @@ impl HttpServer {
             numbering: Numbering::None,
             spans: std::collections::BTreeMap::new(),
             stream_uid: None,
-            send_window: Some(connection.send_window.clone()),
+            outflow: Some(connection.outflow.clone()),
         };
 
         let env = &self.api_env;
         let memory = charge.budget();
         let body_hash = self.verifier.needs_body_hash().then_some(hash);
-        let call = service.call(Call { head, body, body_hash, context, env, memory, connection: &connection.close });
+        let call =
+            service.call(Call { head, body, body_hash, context, env, memory, evict: connection.outflow.evict() });
         let reply = tokio::time::timeout(timeout + transfer_grace(operation.name) + DEADLINE_GRACE, call).await;
         match reply {
             Ok(reply) => charge_reply(exchange, reply, charge),
@@ -333,7 +335,7 @@ impl HttpServer {
                 ErrorCode::RequestEntityTooLarge,
                 format!("The request body is larger than {} bytes.", self.options.limits.body_bytes_max),
             ),
-            BodyError::NoMemory => (ErrorCode::ServiceUnavailable, NO_MEMORY.to_owned()),
+            BodyError::NotAdmitted | BodyError::NoMemory => (ErrorCode::ServiceUnavailable, NO_MEMORY.to_owned()),
             BodyError::Broken => (ErrorCode::Serialization, String::new()),
         };
         Rejection::Other(ApiError::new(code, message))
@@ -371,19 +373,16 @@ fn timed_out(operation: OperationInfo) -> ApiError {
 /// If the budget is exhausted, a read gets a retryable error. The result of a write is always sent.
 fn charge_reply(exchange: &Exchange<'_>, mut reply: Reply, mut charge: Charge) -> Reply {
     let Either::Left(bytes) = &mut reply.body else { return reply };
-    if !reply.status.is_success() || bytes.len() <= SMALL_RESPONSE_BYTES {
+    if reply.is_charged || !reply.status.is_success() || bytes.len() <= UNCHARGED_BYTES_MAX {
         return reply;
     }
     let operation = reply.operation.unwrap_or(exchange.operation);
-    if let Some(holder) = reply.holder.take() {
-        charge.transfer(holder);
-    }
     if charge.grow_to(bytes.len()).is_err() && operation.is_read {
         let error = ApiError::new(ErrorCode::ServiceUnavailable, NO_MEMORY);
         return exchange.reject(Rejection::Other(error)).with_operation(operation);
     }
     charge.shrink_to(bytes.len());
-    *bytes = charge.hold_for_client(std::mem::take(bytes), exchange.connection.close.clone());
+    *bytes = charge.hold_for_client(std::mem::take(bytes), exchange.connection.outflow.evict().clone());
     reply
 }
 

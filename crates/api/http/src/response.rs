@@ -1,6 +1,7 @@
 //! Response bodies and the headers that describe them.
 
 use crate::pieces::Pieces;
+use anabranch_runtime::UNCHARGED_BYTES_MAX;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, USER_AGENT};
@@ -10,8 +11,6 @@ use http_body_util::{Either, Full, StreamBody};
 use hyper::body::Frame;
 use std::convert::Infallible;
 
-/// Responses up to this size fit a connection's own buffers and are not charged to a budget.
-pub(crate) const SMALL_RESPONSE_BYTES: usize = 4 << 10;
 /// The error message for an exhausted memory budget.
 pub(crate) const NO_MEMORY: &str = "Too many bytes of requests and responses are in flight on this node; retry.";
 
@@ -47,5 +46,5 @@ pub(crate) fn full_body(bytes: Bytes) -> ResponseBody {
 pub(crate) fn needs_chunks(request: &Parts, bytes: usize) -> bool {
     let is_botocore = |agent: &str| agent.contains("Botocore/") || agent.starts_with("aws-cli/");
     let agent = || request.headers.get(USER_AGENT).and_then(|agent| agent.to_str().ok());
-    bytes > SMALL_RESPONSE_BYTES && request.version >= Version::HTTP_11 && agent().is_some_and(is_botocore)
+    bytes > UNCHARGED_BYTES_MAX && request.version >= Version::HTTP_11 && agent().is_some_and(is_botocore)
 }

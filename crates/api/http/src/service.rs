@@ -2,7 +2,7 @@
 
 use crate::response::{StreamingBody, buffered};
 use anabranch_api::{ApiError, ErrorCode, RequestContext};
-use anabranch_runtime::{Env, Holder, MemoryBudget};
+use anabranch_runtime::{Env, MemoryBudget};
 use anabranch_types::{RequestId, Timestamp};
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
@@ -109,8 +109,8 @@ pub struct Call<'a> {
     /// The caller's memory budget. The server charges `body` and a buffered reply. The service charges
     /// anything larger that it allocates, and the messages of a streaming reply.
     pub memory: &'a MemoryBudget,
-    /// Closes the connection when cancelled. Pass it to `Charge::hold_for_client`.
-    pub connection: &'a CancellationToken,
+    /// Ends the call when cancelled. Pass it to `Charge::hold_for_client`.
+    pub evict: &'a CancellationToken,
 }
 
 /// An error that the server has detected. Most services only render its status, code and message.
@@ -172,8 +172,7 @@ pub struct Reply {
     /// `ok` or the error code.
     pub(crate) code: &'static str,
     pub(crate) operation: Option<OperationInfo>,
-    /// The account for the memory of a buffered body, unless it is the caller's.
-    pub(crate) holder: Option<Holder>,
+    pub(crate) is_charged: bool,
 }
 
 impl Reply {
@@ -193,7 +192,14 @@ impl Reply {
             // Otherwise nginx holds events back until its buffer is full.
             (HeaderName::from_static("x-accel-buffering"), HeaderValue::from_static("no")),
         ]);
-        Reply { status: StatusCode::OK, headers, body: Either::Right(body), code: "ok", operation: None, holder: None }
+        Reply {
+            status: StatusCode::OK,
+            headers,
+            body: Either::Right(body),
+            code: "ok",
+            operation: None,
+            is_charged: false,
+        }
     }
 
     pub fn status(&self) -> StatusCode {
@@ -219,14 +225,14 @@ impl Reply {
         Reply { operation: Some(operation), ..self }
     }
 
-    /// Charges a buffered body to `holder` instead of the caller.
+    /// Marks a buffered body that holds its own memory, so that it is not charged to the caller.
     #[must_use]
-    pub fn held_by(self, holder: Holder) -> Self {
-        Reply { holder: Some(holder), ..self }
+    pub fn charged(self) -> Self {
+        Reply { is_charged: true, ..self }
     }
 
     fn buffered(status: StatusCode, code: &'static str, content_type: &'static str, body: Bytes) -> Self {
         let (head, body) = buffered(status, content_type, body).into_parts();
-        Reply { status, headers: head.headers, body: Either::Left(body), code, operation: None, holder: None }
+        Reply { status, headers: head.headers, body: Either::Left(body), code, operation: None, is_charged: false }
     }
 }

@@ -22,6 +22,7 @@ pub mod planted;
 mod pool;
 mod progress;
 mod random;
+mod socket;
 mod tasks;
 mod timeline;
 mod trusted_wall;
@@ -35,12 +36,13 @@ pub use deferred_span::DeferredSpan;
 pub use disk_space::DiskSpace;
 pub use env::Env;
 pub use memory::{
-    BATCH_BYTES_MIN, BudgetExhausted, Charge, ClientWait, ExpectedResponse, MemoryBudget, MemoryUse, Outflow,
-    ReceiveBuffer, Reservation, SLOW_AFTER, SendWindow, Sender, Turn, charge_ahead, response_cost,
+    BudgetExhausted, Charge, ClientWait, Grant, MemoryBudget, MemoryUse, Outflow, PAGE_BYTES_MIN, ReceiveBuffer,
+    SLOW_AFTER, UNADMITTED_BYTES_MAX, UNCHARGED_BYTES_MAX, charge_ahead, response_cost,
 };
 pub use pool::{Holder, Holding, Pool, PoolReport, PoolUnit, Pools, Pressure, PressureKind, Share, leaves_room};
 pub use progress::{BUFFER_DRAIN_MAX, Progress, Stalled, TRANSFER_BYTES_PER_SECOND_MIN, transfer_time};
 pub use random::{OsRandom, Random, SeededRandom};
+pub use socket::send_promptly;
 pub use tasks::{FailureCause, OnFailure, Stragglers, TASK_SPAN_TARGET, TaskFailure, TaskGroup, TaskOutcome};
 pub use timeline::{ExpiryDelay, GAP_TOLERATED, Gap, PROVEN_AFTER, Timeline};
 pub use trusted_wall::TrustedWall;

@@ -1,37 +1,39 @@
 //! The node-wide budget for memory held on behalf of clients (D16).
 //!
-//! Code charges the budget before it allocates for a client, and rejects the request if that fails. The budget is a
-//! [`Pool`], so each charge counts against a [`Holder`], which leaves room for the others. Memory that waits on a
-//! client, for a request still arriving or a response still being sent, can be reclaimed.
+//! Code charges the budget before it allocates for a client. A read waits for a [`Grant`], a large request waits for its
+//! admission, and anything else is rejected if its charge fails. The budget is a [`Pool`], so each charge counts against
+//! a [`Holder`], which leaves room for the others. Memory that waits on a client can be reclaimed, as the last resort.
 
+mod admission;
 mod eviction;
-mod pages;
+mod grant;
+mod outflow;
 mod receive_buffer;
-mod send_window;
 
-pub use eviction::{ClientWait, Outflow, SLOW_AFTER};
-pub use pages::{BATCH_BYTES_MIN, ExpectedResponse, response_cost};
+pub use admission::UNADMITTED_BYTES_MAX;
+pub use eviction::{ClientWait, SLOW_AFTER};
+pub use grant::{Grant, PAGE_BYTES_MIN, response_cost};
+pub use outflow::Outflow;
 pub use receive_buffer::ReceiveBuffer;
-pub use send_window::{Reservation, SendWindow, Sender, Turn};
 
-use crate::pool::{Pool, Pressure, PressureKind, Share};
+use crate::pool::{Class, Pool, Pressure, PressureKind, Share};
 use anabranch_types::Holder;
 use bytes::Bytes;
-use eviction::Transfers;
+use eviction::{Transfers, Urgency};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-/// How long a charge waits for reclaimed memory to be released.
-const RECLAIM_TIMEOUT: Duration = Duration::from_secs(1);
-/// The budget divided by this is the reserve, which large readers and stalled transfers leave to the others.
-const RESERVE_DIVISOR: usize = 8;
+/// Response bytes up to this size fit a connection's own buffers, and are not charged.
+pub const UNCHARGED_BYTES_MAX: usize = 4 << 10;
+/// An account is light while it has at most this much, which is the cost of one second of a shard's read limit. Its
+/// charges then never wait behind those of heavier accounts.
+const LIGHT_BYTES: usize = 3 << 20;
 /// The budget divided by this is the allowance of [`ReceiveBuffer`]. It is part of the node's untracked memory.
 const ALLOWANCE_DIVISOR: usize = 8;
 
@@ -49,7 +51,7 @@ pub struct MemoryBudget {
     address: Option<IpAddr>,
     /// The user whose request now counts against a stream or a consumer.
     reader: Option<Arc<str>>,
-    /// That of the client's connection.
+    /// That of the call which reads.
     outflow: Option<Outflow>,
 }
 
@@ -59,8 +61,14 @@ struct Shared {
     pressure: Pressure,
     /// What is left of the allowance for bytes that clients have declared but not sent.
     allowance: Arc<Semaphore>,
-    /// The cost of the responses that each holder expects from other nodes, at their maximum size.
-    expected: Mutex<BTreeMap<Holder, usize>>,
+    /// Limits the large reads of all clients to half of the budget. The rest is for puts and small reads.
+    large_reads: Pool,
+    /// Limits the lengths that clients have declared before their signatures could be verified. It holds no memory.
+    claims: Pool,
+    /// The largest cost that a read has lacked since the last [`MemoryBudget::restore_reserve`].
+    lacking: AtomicUsize,
+    /// Whether a request has been rejected since then.
+    has_rejected: AtomicBool,
     transfers: Mutex<Transfers>,
     next_position: AtomicU64,
 }
@@ -94,7 +102,10 @@ impl MemoryBudget {
             pool: Pool::new(bytes_max, pressure.clone()),
             pressure,
             allowance: Arc::new(Semaphore::new(bytes_max / ALLOWANCE_DIVISOR)),
-            expected: Mutex::default(),
+            large_reads: Pool::new(bytes_max / 2, Pressure::default()),
+            claims: Pool::new(bytes_max / 2, Pressure::default()),
+            lacking: AtomicUsize::new(0),
+            has_rejected: AtomicBool::new(false),
             transfers: Mutex::default(),
             next_position: AtomicU64::new(0),
         };
@@ -110,7 +121,7 @@ impl MemoryBudget {
     #[must_use]
     pub fn of(&self, holder: Holder) -> Self {
         let reader = if let Holder::User(user) = &self.holder { Some(user) } else { self.reader.as_ref() };
-        MemoryBudget { reader: reader.cloned(), outflow: self.outflow.clone(), ..self.of_client(holder, self.address) }
+        MemoryBudget { reader: reader.cloned(), ..self.of_client(holder, self.address) }
     }
 
     /// The same budget, for `holder` and a client at `address`.
@@ -119,15 +130,24 @@ impl MemoryBudget {
         MemoryBudget { shared: Arc::clone(&self.shared), holder, address, reader: None, outflow: None }
     }
 
-    /// The same budget and client, whose responses leave through `outflow`.
+    /// The same budget, for the reads of a call whose responses leave through `outflow`.
     #[must_use]
-    pub fn through(self, outflow: Outflow) -> Self {
-        MemoryBudget { outflow: Some(outflow), ..self }
+    pub fn through(self, outflow: Option<Outflow>) -> Self {
+        MemoryBudget { outflow, ..self }
     }
 
     /// Creates an empty charge that can grow.
     pub fn open(&self) -> Charge {
-        Charge { share: self.shared.pool.open(self.holder.clone(), self.address), budget: self.clone() }
+        Charge { share: self.shared.pool.open(self.holder.clone(), self.address), gate: None, budget: self.clone() }
+    }
+
+    /// Its account at its client's address.
+    pub fn clients(&self) -> Holder {
+        Holder::Clients(Arc::new((self.holder.clone(), self.address)))
+    }
+
+    fn is_for_reads(&self) -> bool {
+        matches!(self.holder, Holder::Stream(_) | Holder::Consumer(..))
     }
 
     /// Charges `bytes`.
@@ -175,6 +195,8 @@ impl MemoryBudget {
 #[derive(Debug)]
 pub struct Charge {
     share: Share,
+    /// Its share of the large reads or of the claims, if it needed one. It shrinks with `share`.
+    gate: Option<Share>,
     budget: MemoryBudget,
 }
 
@@ -197,7 +219,7 @@ impl Charge {
         if self.share.try_grow_to(bytes) {
             return Ok(());
         }
-        self.budget.reclaim(self.bytes(), bytes - self.bytes());
+        self.budget.reclaim(Class::Small, self.bytes(), bytes, self.urgency(bytes));
         Err(self.reject())
     }
 
@@ -209,22 +231,62 @@ impl Charge {
         if self.share.try_grow_to(bytes) {
             return Ok(());
         }
-        if self.budget.reclaim(self.bytes(), bytes - self.bytes())
-            && timeout(RECLAIM_TIMEOUT, self.share.grow_to(bytes)).await.is_ok()
+        if self.budget.reclaim(Class::Small, self.bytes(), bytes, self.urgency(bytes))
+            && timeout(SLOW_AFTER, self.share.grow_to(bytes)).await.is_ok()
         {
             return Ok(());
         }
         Err(self.reject())
     }
 
+    /// Waits in the pool's queue until the charge has `bytes`, and reclaims memory meanwhile. Cancel-safe.
+    async fn wait_for(&mut self, class: Class, bytes: usize) {
+        let own = self.bytes();
+        let urgency = self.urgency(bytes);
+        let Charge { share, budget, .. } = self;
+        // Most waits end by themselves within a second.
+        let mut next = Urgency::Patient;
+        let reclaim = || _ = budget.reclaim(class, own, bytes, std::mem::replace(&mut next, urgency));
+        nagging(share.grow_as(class, bytes), reclaim).await;
+    }
+
+    /// What its account has in other charges.
+    fn others(&self) -> usize {
+        self.budget.shared.pool.held_by(&self.budget.holder).saturating_sub(self.bytes())
+    }
+
+    fn class_for(&self, bytes: usize) -> Class {
+        let is_small = bytes <= response_cost(PAGE_BYTES_MIN) || self.others() + bytes <= LIGHT_BYTES;
+        if is_small { Class::Small } else { Class::Bulk }
+    }
+
+    /// An account that has more can get memory by finishing its own work, and a large read can wait.
+    fn urgency(&self, bytes: usize) -> Urgency {
+        let is_large_read = self.budget.is_for_reads() && bytes > LIGHT_BYTES;
+        let is_last_resort = self.budget.holder == Holder::Node || (self.others() <= LIGHT_BYTES && !is_large_read);
+        if is_last_resort { Urgency::LastResort } else { Urgency::Patient }
+    }
+
     fn reject(&self) -> BudgetExhausted {
         self.budget.shared.pool.note(PressureKind::Rejected);
+        self.budget.shared.has_rejected.fetch_or(!self.budget.is_for_reads(), Ordering::Relaxed);
         BudgetExhausted
     }
 
     /// Releases everything above `bytes`.
     pub fn shrink_to(&mut self, bytes: usize) {
         self.share.shrink_to(bytes);
+        self.gate.iter_mut().for_each(|gate| gate.shrink_to(bytes));
+    }
+
+    /// Takes over `other`, which must be of the same budget, holder and client.
+    pub fn absorb(&mut self, other: Charge) {
+        self.share.absorb(other.share);
+        match (&mut self.gate, other.gate) {
+            (Some(gate), Some(other)) => gate.absorb(other),
+            (none @ None, other) => *none = other,
+            (Some(_), None) => {}
+        }
     }
 
     /// Moves the charge to `holder`, whatever that has already.
@@ -237,7 +299,7 @@ impl Charge {
 
     /// Attaches the charge to `bytes` without copying. It is released when the last slice is dropped.
     pub fn hold(self, bytes: Bytes) -> Bytes {
-        if bytes.is_empty() { bytes } else { Bytes::from_owner(Held { bytes, _share: self.share, _wait: None }) }
+        if bytes.is_empty() { bytes } else { Bytes::from_owner(Held { bytes, _with: self.share }) }
     }
 
     /// Like [`Charge::hold`], for bytes that wait on a client. `cancel` is cancelled if the memory is needed elsewhere,
@@ -247,18 +309,28 @@ impl Charge {
             return bytes;
         }
         let wait = self.budget.wait_for_client(self.bytes(), cancel);
-        Bytes::from_owner(Held { bytes, _share: self.share, _wait: Some(wait) })
+        Bytes::from_owner(Held { bytes, _with: (self.share, wait) })
+    }
+}
+
+/// Awaits `wait`, and calls `nag` at once and then every second while it lasts. Cancel-safe if `wait` is.
+async fn nagging(wait: impl Future<Output = ()>, mut nag: impl FnMut()) {
+    let mut wait = pin!(wait);
+    while futures::poll!(&mut wait).is_pending() {
+        nag();
+        if timeout(SLOW_AFTER, &mut wait).await.is_ok() {
+            return;
+        }
     }
 }
 
 /// Bytes with their charge.
-struct Held {
+struct Held<T> {
     bytes: Bytes,
-    _share: Share,
-    _wait: Option<ClientWait>,
+    _with: T,
 }
 
-impl AsRef<[u8]> for Held {
+impl<T> AsRef<[u8]> for Held<T> {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }

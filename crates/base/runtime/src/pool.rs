@@ -6,7 +6,7 @@
 mod accounts;
 mod pressure;
 
-pub(crate) use accounts::{Accounts, room};
+pub(crate) use accounts::{Accounts, Class};
 pub use accounts::{Holding, leaves_room};
 pub use anabranch_types::Holder;
 pub use pressure::{PoolReport, PoolUnit, Pools, Pressure, PressureKind};
@@ -33,10 +33,12 @@ struct Shared {
 #[derive(Debug)]
 struct State {
     accounts: Accounts,
-    /// Each holder's waiting shares, by ticket. No queue is empty.
-    queues: BTreeMap<Holder, BTreeMap<u64, Waiter>>,
+    /// Each holder's waiting shares. No queue is empty.
+    queues: BTreeMap<Holder, BTreeMap<Ticket, Waiter>>,
     next_ticket: u64,
 }
+
+type Ticket = (Class, u64);
 
 #[derive(Debug)]
 struct Waiter {
@@ -118,11 +120,16 @@ impl State {
         self.queues.get(&Holder::Node).and_then(|queue| queue.values().next()).map_or(0, |waiter| waiter.more)
     }
 
-    fn try_add(&mut self, share: &Share, more: usize) -> bool {
+    fn try_add(&mut self, share: &Share, class: Class, more: usize) -> bool {
         let fits = more.saturating_add(self.reserved()) <= self.accounts.free();
-        let is_allowed = fits && self.accounts.allows(&share.holder, share.amount, more);
+        let is_behind = || self.first_in_bulk().is_some_and(|(held, _)| held <= self.accounts.held_by(&share.holder));
+        let is_allowed = fits
+            && self.accounts.allows(&share.holder, class, share.amount, more)
+            && (class == Class::Small || !is_behind());
         if is_allowed {
             self.accounts.add(&share.holder, share.address, more);
+            // Another waiter may be the first in bulk now.
+            self.serve();
         }
         is_allowed
     }
@@ -137,18 +144,31 @@ impl State {
         }
     }
 
-    fn next_to_serve(&self) -> Option<(Holder, u64)> {
-        let free_for_clients = self.accounts.free().saturating_sub(self.reserved());
+    /// The first waiter of each holder.
+    fn firsts(&self) -> impl Iterator<Item = (&Holder, Ticket, &Waiter)> {
         let firsts = self.queues.iter().filter_map(|(holder, queue)| Some((holder, queue.first_key_value()?)));
-        let allowed = firsts.filter(|(holder, (_, waiter))| {
-            let fits = **holder == Holder::Node || waiter.more <= free_for_clients;
-            fits && self.accounts.allows(holder, waiter.own, waiter.more)
-        });
-        let next = allowed.min_by_key(|(holder, (ticket, _))| (self.accounts.held_by(holder), **ticket));
-        next.map(|(holder, (ticket, _))| (holder.clone(), *ticket))
+        firsts.map(|(holder, (ticket, waiter))| (holder, *ticket, waiter))
     }
 
-    fn dequeue(&mut self, holder: &Holder, ticket: u64) -> Option<Waiter> {
+    /// The only waiter of its class that may be served, and what its holder has.
+    fn first_in_bulk(&self) -> Option<(usize, Ticket)> {
+        let bulk = self.firsts().filter(|(_, (class, _), _)| *class == Class::Bulk);
+        bulk.map(|(holder, ticket, _)| (self.accounts.held_by(holder), ticket)).min()
+    }
+
+    fn next_to_serve(&self) -> Option<(Holder, Ticket)> {
+        let free_for_clients = self.accounts.free().saturating_sub(self.reserved());
+        let first_in_bulk = self.first_in_bulk().map(|(_, ticket)| ticket);
+        let allowed = self.firsts().filter(|&(holder, ticket @ (class, _), waiter)| {
+            let is_due = class == Class::Small || Some(ticket) == first_in_bulk;
+            let fits = *holder == Holder::Node || waiter.more <= free_for_clients;
+            is_due && fits && self.accounts.allows(holder, class, waiter.own, waiter.more)
+        });
+        let next = allowed.min_by_key(|&(holder, (class, number), _)| (class, self.accounts.held_by(holder), number));
+        next.map(|(holder, ticket, _)| (holder.clone(), ticket))
+    }
+
+    fn dequeue(&mut self, holder: &Holder, ticket: Ticket) -> Option<Waiter> {
         let queue = self.queues.get_mut(holder)?;
         let waiter = queue.remove(&ticket);
         if queue.is_empty() {
@@ -182,8 +202,12 @@ impl Share {
 
     /// Grows the share to `amount` if the rule allows it now, all or nothing. A failure notes no pressure.
     pub fn try_grow_to(&mut self, amount: usize) -> bool {
+        self.try_grow_as(Class::Small, amount)
+    }
+
+    pub(crate) fn try_grow_as(&mut self, class: Class, amount: usize) -> bool {
         let more = amount.saturating_sub(self.amount);
-        let has_grown = more == 0 || self.pool.shared.state.lock().try_add(self, more);
+        let has_grown = more == 0 || self.pool.shared.state.lock().try_add(self, class, more);
         if has_grown {
             self.amount += more;
         }
@@ -193,15 +217,21 @@ impl Share {
     /// Waits until the share can grow to `amount`. The holder that has least goes first, and the shares of one holder
     /// go in order. Holders that wait for more while they hold some can deadlock, so they need a timeout. Cancel-safe.
     pub async fn grow_to(&mut self, amount: usize) {
+        self.grow_as(Class::Small, amount).await;
+    }
+
+    pub(crate) async fn grow_as(&mut self, class: Class, amount: usize) {
         let more = amount.saturating_sub(self.amount);
         let (ticket, is_granted) = {
             let mut state = self.pool.shared.state.lock();
-            if more == 0 || (!state.queues.contains_key(&self.holder) && state.try_add(self, more)) {
+            let first = state.queues.get(&self.holder).and_then(|queue| queue.keys().next());
+            let is_first = first.is_none_or(|(waiting, _)| class < *waiting);
+            if more == 0 || (is_first && state.try_add(self, class, more)) {
                 self.amount += more;
                 return;
             }
             let (granted, is_granted) = oneshot::channel();
-            let ticket = state.next_ticket;
+            let ticket = (class, state.next_ticket);
             state.next_ticket += 1;
             let waiter = Waiter { own: self.amount, more, address: self.address, granted };
             state.queues.entry(self.holder.clone()).or_default().insert(ticket, waiter);
@@ -220,6 +250,12 @@ impl Share {
             state.accounts.remove(&self.holder, surplus);
             state.serve();
         }
+    }
+
+    /// Takes over `other`, which must be of the same pool and holder.
+    pub(crate) fn absorb(&mut self, mut other: Share) {
+        debug_assert!(Arc::ptr_eq(&self.pool.shared, &other.pool.shared) && self.holder == other.holder);
+        self.amount += std::mem::take(&mut other.amount);
     }
 
     /// Moves the share to `holder`, whatever that has already.
@@ -243,7 +279,7 @@ impl Drop for Share {
 /// A share in its queue. The end of the wait, by grant or by cancellation, settles the share's amount.
 struct Queued<'a> {
     share: &'a mut Share,
-    ticket: u64,
+    ticket: Ticket,
     more: usize,
 }
 

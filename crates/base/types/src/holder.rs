@@ -1,9 +1,11 @@
 //! Who holds a share of something that a node's clients have in common, such as its memory.
 
 use crate::{MapVersion, StreamUid};
+use std::net::IpAddr;
 use std::sync::Arc;
 
-/// The account that a share counts against. It never depends on an address, because a fleet would get hundreds.
+/// The account that a share counts against. Memory itself is never divided by address, because a fleet would get hundreds
+/// of accounts.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Holder {
     /// The node's own work. Only the capacity limits it.
@@ -20,6 +22,8 @@ pub enum Holder {
     Claimed(Arc<str>),
     /// All clients without credentials.
     Anonymous,
+    /// The clients of an account at one address, which usually share a link.
+    Clients(Arc<(Holder, Option<IpAddr>)>),
 }
 
 impl Holder {

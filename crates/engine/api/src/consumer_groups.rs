@@ -3,7 +3,8 @@
 use crate::trim::TrimGap;
 use crate::{ApiError, Call, ReadRecords, RequestContext, StreamSelector};
 pub use anabranch_lease::{Checkpoint, Epoch, GroupSummary, Release, WorkerId, limits as group_limits};
-use anabranch_types::{ConsumerName, Holder, ShardId, Timestamp};
+use anabranch_runtime::Grant;
+use anabranch_types::{ConsumerName, ShardId, Timestamp};
 use futures::stream::BoxStream;
 use std::time::Duration;
 
@@ -64,8 +65,8 @@ pub enum GroupEvent {
         records: ReadRecords,
         /// How far the last record is behind the newest one.
         millis_behind_latest: u64,
-        /// The account for the memory of the response.
-        holder: Holder,
+        /// The memory of the records. Pass it to their message.
+        grant: Option<Grant>,
     },
     /// The worker should hand the lease over.
     Revoked(LeaseId),

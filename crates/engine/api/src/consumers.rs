@@ -2,7 +2,7 @@
 
 use crate::records::{ChildShard, IteratorStart, Record};
 use crate::trim::TrimGap;
-use anabranch_runtime::Turn;
+use anabranch_runtime::Grant;
 use anabranch_types::{ConsumerArn, ConsumerName, SequenceNumber, StreamArn, StreamName, Tags, Timestamp};
 use bytes::Bytes;
 use std::sync::{Arc, OnceLock};
@@ -121,8 +121,8 @@ pub struct SubscribeToShardEvent {
     pub trimmed: Option<TrimGap>,
     /// Set if other subscriptions may get an equal event.
     pub encoded: Option<Arc<EncodedEvent>>,
-    /// Set for a large record. Keep it until the connection has written the event.
-    pub turn: Option<Turn>,
+    /// The memory of the records. Pass it to their message.
+    pub grant: Option<Grant>,
 }
 
 /// The messages of an event that several subscriptions get. The first to need an encoding stores it.

@@ -1,7 +1,7 @@
 //! The caller and the parameters that accompany every request.
 
 use crate::{SecretKey, Session};
-use anabranch_runtime::SendWindow;
+use anabranch_runtime::Outflow;
 use anabranch_types::{AccountId, HashKeyRange, Monotonic, RecordId, Region, RequestId, StreamUid, WriterId};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -101,8 +101,8 @@ pub struct RequestContext {
     pub spans: BTreeMap<usize, HashKeyRange>,
     /// The stream that a Produce call is bound to. Another stream of its name is then not found.
     pub stream_uid: Option<StreamUid>,
-    /// That of the client's connection. Only the reads of a shard use it.
-    pub send_window: Option<SendWindow>,
+    /// That of the client's call. Only the reads of a shard use it.
+    pub outflow: Option<Outflow>,
 }
 
 impl RequestContext {

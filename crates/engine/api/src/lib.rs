@@ -57,7 +57,7 @@ pub use records::*;
 pub use resource_arn::ResourceArn;
 pub use routes::{Route, Routes};
 pub use secret_key::SecretKey;
-pub use service::{Call, FollowState, Kinesis, Subscription};
+pub use service::{Call, Kinesis, Subscription};
 pub use sessions::{AssumeError, AssumeRole, Grant, RoleService, Session, expired_token};
 pub use stream_selector::StreamSelector;
 pub use stream_storage::*;

@@ -3,14 +3,13 @@
 use crate::error::{ApiError, ErrorCode};
 use crate::stream_selector::StreamSelector;
 use crate::trim::TrimGap;
-use anabranch_runtime::Turn;
+use anabranch_runtime::Grant;
 use anabranch_types::limits::RECORD_BYTES_MAX;
 use anabranch_types::{
-    AGGREGATE_MAGIC, Chunks, HashKey, HashKeyRange, Holder, InvalidChunk, PartitionKey, RecordDistribution,
+    AGGREGATE_MAGIC, Chunks, HashKey, HashKeyRange, InvalidChunk, PartitionKey, RecordDistribution, RecordMark,
     SequenceNumber, ShardEpoch, ShardId, StreamArn, Timestamp, aggregate_message,
 };
 use bytes::Bytes;
-use std::time::Duration;
 
 /// Reads records at an iterator.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,9 +21,6 @@ pub struct GetRecords {
     pub stream_arn: Option<StreamArn>,
     /// The limit of data and key bytes. A single larger record is still returned. Defaults to 10 MiB.
     pub bytes_max: Option<u64>,
-    /// How long to wait at the tip for a record. Zero returns at once and counts against the shard's read calls. A read
-    /// that may wait counts only against its read bytes.
-    pub wait_max: Duration,
 }
 
 /// One record as it was written (I2).
@@ -61,11 +57,22 @@ pub struct GetRecordsOutput<R = Vec<Record>> {
     pub child_shards: Vec<ChildShard>,
     /// Set if the read has passed over trimmed records.
     pub trimmed: Option<TrimGap>,
-    /// The account for the memory of the response.
-    pub holder: Holder,
-    /// Set for a large record. Keep it until the connection has written the record.
-    pub turn: Option<Turn>,
+    /// The memory of the records. Pass it to their message.
+    pub grant: Option<Grant>,
 }
+
+/// Consecutive records of a Follow call (I5). The fields are those of [`GetRecordsOutput`].
+#[derive(Debug)]
+pub struct FollowPage {
+    pub records: ReadRecords,
+    pub millis_behind_latest: u64,
+    pub child_shards: Vec<ChildShard>,
+    pub trimmed: Option<TrimGap>,
+    pub grant: Option<Grant>,
+}
+
+/// The pages of a Follow call. They end with the shard, or with an error.
+pub type FollowPages = futures::stream::BoxStream<'static, Result<FollowPage, ApiError>>;
 
 impl GetRecordsOutput<ReadRecords> {
     /// # Errors
@@ -78,8 +85,8 @@ impl GetRecordsOutput<ReadRecords> {
 
 impl<R> GetRecordsOutput<R> {
     pub fn map_records<T>(self, map: impl FnOnce(R) -> T) -> GetRecordsOutput<T> {
-        let GetRecordsOutput { records, next, millis_behind_latest, child_shards, trimmed, holder, turn } = self;
-        GetRecordsOutput { records: map(records), next, millis_behind_latest, child_shards, trimmed, holder, turn }
+        let GetRecordsOutput { records, next, millis_behind_latest, child_shards, trimmed, grant } = self;
+        GetRecordsOutput { records: map(records), next, millis_behind_latest, child_shards, trimmed, grant }
     }
 }
 
@@ -117,6 +124,27 @@ impl ReadRecords {
             is_encrypted: false,
         }));
         Ok(records)
+    }
+
+    pub fn len(&self) -> usize {
+        match self {
+            ReadRecords::Packed { chunks, .. } => chunks.len(),
+            ReadRecords::Unpacked(records) => records.len(),
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.last().is_none()
+    }
+
+    /// The position of the first record.
+    pub fn first(&self) -> Option<RecordMark> {
+        match self {
+            ReadRecords::Packed { chunks, .. } => chunks.first(),
+            ReadRecords::Unpacked(records) => records
+                .first()
+                .map(|first| RecordMark { counter: first.sequence_number.counter, arrival: first.arrival }),
+        }
     }
 
     /// The sequence number of the last record.

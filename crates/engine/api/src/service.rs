@@ -3,7 +3,6 @@
 use crate::*;
 use anabranch_types::{Holder, StreamUid, Tags};
 use futures::future::BoxFuture;
-use std::any::Any;
 use std::sync::Arc;
 
 /// A call to a service. It is boxed so that each implementation is compiled once, in its own crate.
@@ -22,19 +21,6 @@ pub trait Subscription: Send {
 impl std::fmt::Debug for dyn Subscription {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Subscription")
-    }
-}
-
-/// The state that a service keeps between the reads of one Follow call.
-#[derive(Default)]
-pub struct FollowState(Option<Box<dyn Any + Send>>);
-
-impl FollowState {
-    /// # Panics
-    /// If an earlier call named another type.
-    pub fn get_or_default<T: Any + Send + Default>(&mut self) -> &mut T {
-        let state = self.0.get_or_insert_with(|| Box::<T>::default());
-        state.downcast_mut::<T>().expect("a call uses one service")
     }
 }
 
@@ -74,16 +60,9 @@ macro_rules! service_trait {
                 request: GetRecords,
             ) -> Call<'a, GetRecordsOutput<ReadRecords>>;
 
-            /// As `get_chunks`, for consecutive reads of one shard. A read that waits may share the reply to another
-            /// reader. Only one that does not wait proves that no acknowledged record is missing.
-            fn follow_chunks<'a>(
-                &'a self,
-                context: &'a RequestContext,
-                request: GetRecords,
-                _state: &'a mut FollowState,
-            ) -> Call<'a, GetRecordsOutput<ReadRecords>> {
-                self.get_chunks(context, request)
-            }
+            /// Reads from `iterator` to the end of its shard, and waits at the tip. The first page comes even if it is
+            /// empty. Its lag of 0 proves that no acknowledged record is missing.
+            fn follow<'a>(&'a self, context: &'a RequestContext, iterator: ShardIterator) -> Call<'a, FollowPages>;
 
             /// Checks a request without carrying it out. It uses none of a shard's limits.
             fn dry_run<'a>(&'a self, context: &'a RequestContext, request: DryRun) -> Call<'a, ()>;

@@ -110,6 +110,10 @@ macro_rules! fake_kinesis {
             ) -> Call<'a, GetRecordsOutput<ReadRecords>> {
                 Box::pin(async move { Ok(self.get_records(context, request).await?.map_records(pack)) })
             }
+
+            fn follow<'a>(&'a self, _: &'a RequestContext, iterator: ShardIterator) -> Call<'a, FollowPages> {
+                Box::pin(async move { Ok(pages_from(Arc::clone(&self.get_records.0.lock()), iterator)) })
+            }
         }
     };
 }
@@ -188,6 +192,17 @@ fn attached<S>(kind: AttachmentKind, settings: S) -> Attached<S> {
     let name = ConsumerName::new("jobs").expect("a name");
     let created = Timestamp::from_millis(1_742_000_000_045);
     Attached { name, arn, created, stream, stream_created: created, settings }
+}
+
+/// The pages that `read` returns from `iterator` on. It must wait at the tip.
+fn pages_from(read: Arc<Respond<GetRecords, GetRecordsOutput>>, iterator: ShardIterator) -> FollowPages {
+    Box::pin(futures::stream::try_unfold((read, Some(iterator)), |(read, iterator)| async move {
+        let Some(iterator) = iterator else { return Ok(None) };
+        let GetRecordsOutput { records, next, millis_behind_latest, child_shards, trimmed, grant } =
+            read(GetRecords { iterator, limit: None, stream_arn: None, bytes_max: None }).await?;
+        let page = FollowPage { records: pack(records), millis_behind_latest, child_shards, trimmed, grant };
+        Ok(Some((page, (read, next))))
+    }))
 }
 
 fn pack(records: Vec<Record>) -> ReadRecords {

@@ -1,20 +1,22 @@
-//! Operations on registered consumers, and their subscriptions.
+//! Operations on registered consumers, and the streaming reads.
 
-mod call_reader;
+mod cursor;
 mod feed;
+mod follow;
+mod granted;
 mod list_stream_consumers;
 pub(crate) mod lookup;
 mod register_stream_consumer;
-mod shard_reader;
 mod spacing;
 mod subscribe_to_shard;
 mod subscription;
 
-pub(crate) use call_reader::{CallReader, poll_in_turn};
+pub(crate) use cursor::{Batch, Cursor, Failure, RETRY_PAUSE, Reader};
 pub(crate) use feed::Feeds;
+pub(crate) use follow::follow;
+pub(crate) use granted::{Waits, memory_of, read_granted};
 pub(crate) use list_stream_consumers::list_stream_consumers;
 pub(crate) use register_stream_consumer::register_stream_consumer;
-pub(crate) use shard_reader::{Backlogs, ShardReader};
 pub(crate) use spacing::Spacing;
 pub(crate) use subscribe_to_shard::{check_subscription, subscribe_to_shard};
 

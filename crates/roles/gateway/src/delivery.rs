@@ -143,7 +143,7 @@ impl ChannelHandle {
         // Expand before the clone, so that both share one buffer, which one charge covers.
         reply.records = reply.records.expand()?;
         let stored = reply.records.clone();
-        match decrypt_records(&self.gateway, self.map.stream.uid, shard, read.holder(), &mut reply).await {
+        match decrypt_records(&self.gateway, self.map.stream.uid, shard, Some(read.holder()), &mut reply).await {
             Ok(records) => {
                 let records = records.unpack()?;
                 // Pass the unused counters before an undecryptable record, so that a range that ends there completes.
@@ -180,7 +180,7 @@ impl ChannelHandle {
                 break;
             }
             let after = record.counter.next();
-            match decrypt_prefix(&self.gateway, self.map.stream.uid, shard, holder.clone(), vec![record]).await {
+            match decrypt_prefix(&self.gateway, self.map.stream.uid, shard, Some(holder.clone()), vec![record]).await {
                 Ok((_, Some(error))) if error.code != ErrorCode::ServiceUnavailable => {
                     skipped = Some((ChannelRead::Skipped { counted }, after))
                 }
@@ -232,6 +232,6 @@ fn context() -> RequestContext {
         numbering: Numbering::None,
         spans: std::collections::BTreeMap::new(),
         stream_uid: None,
-        send_window: None,
+        outflow: None,
     }
 }

@@ -1,7 +1,7 @@
 //! The gateway's state and options, and the helpers that all operations use.
 
 use crate::call_rates::{CallRates, CallsPerSecond};
-use crate::consumers::{Backlogs, Feeds, Spacing};
+use crate::consumers::{Feeds, Spacing, Waits};
 use crate::coordination::CoordinationCache;
 use crate::encryption::DataKeys;
 use crate::groups::LagMetrics;
@@ -72,7 +72,7 @@ pub struct GatewayOptions {
     pub peers: Option<PeerLinks>,
     /// Where channels may write.
     pub channel_buckets: Vec<PermittedBucket>,
-    /// The budget for decrypted records (D16).
+    /// The budget for the records of reads (D16).
     pub memory: MemoryBudget,
     /// The budget for records that are being encrypted. It must be separate, because puts wait for it while they hold
     /// request memory. The largest call must fit.
@@ -147,7 +147,7 @@ pub struct GatewayState {
     pub(crate) lag_metrics: Arc<LagMetrics>,
     pub(crate) queue_watches: QueueWatches,
     pub(crate) feeds: Feeds,
-    pub(crate) backlogs: Backlogs,
+    pub(crate) waits: Waits,
     pub(crate) spacing: Spacing,
     pub(crate) started: Monotonic,
     pub(crate) env: Env,
@@ -183,7 +183,7 @@ impl Gateway {
             lag_metrics: Arc::default(),
             queue_watches: QueueWatches::default(),
             feeds: Feeds::default(),
-            backlogs: Backlogs::default(),
+            waits: Waits::default(),
             spacing: Spacing::default(),
             started: env.clock.monotonic(),
             env,

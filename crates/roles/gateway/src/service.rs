@@ -1,7 +1,7 @@
 //! Implements the service trait for [`Gateway`]: each operation checks its call rate, then runs its handler. Every
 //! operation that the table marks as a change is written to the audit log here.
 
-use crate::consumers::CallReader;
+use crate::consumers;
 use crate::gateway::Gateway;
 use crate::records;
 use crate::records::get_records::Caller;
@@ -107,21 +107,14 @@ impl Kinesis for Gateway {
         request: GetRecords,
     ) -> Call<'a, GetRecordsOutput<ReadRecords>> {
         Box::pin(async move {
-            let position = records::get_records::decrypt_iterator(self, &request)?;
+            let position = records::get_records::decrypt_iterator(self, &request.iterator)?;
             records::get_records::read(self, context, &request, position, Caller::Grpc).await
         })
     }
 
-    fn follow_chunks<'a>(
-        &'a self,
-        context: &'a RequestContext,
-        request: GetRecords,
-        state: &'a mut FollowState,
-    ) -> Call<'a, GetRecordsOutput<ReadRecords>> {
-        let reader: &mut CallReader = state.get_or_default();
+    fn follow<'a>(&'a self, context: &'a RequestContext, iterator: ShardIterator) -> Call<'a, FollowPages> {
         Box::pin(async move {
-            let position = records::get_records::decrypt_iterator(self, &request)?;
-            records::get_records::read(self, context, &request, position, Caller::Follow(reader)).await
+            consumers::follow(self, context, records::get_records::decrypt_iterator(self, &iterator)?).await
         })
     }
 

@@ -50,11 +50,6 @@ impl Gateway {
         reply.await
     }
 
-    /// Limits a streaming read to the batch that its account has memory for.
-    pub(crate) fn as_batch(&self, read: ReadRequest) -> ReadRequest {
-        ReadRequest { bytes_max: self.options.memory.of(read.holder()).batch_bytes(read.bytes_max), ..read }
-    }
-
     /// Reads without the help of this node's follower.
     pub(crate) async fn read_on_leader(&self, read: ReadRequest, deadline: Monotonic) -> Result<ReadReply, NodeError> {
         self.call_shard(read, deadline, |node, read| async move { node.read(read).await }).await

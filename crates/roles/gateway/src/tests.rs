@@ -7,6 +7,7 @@ mod consumers;
 mod encryption;
 mod failed_reads;
 mod fan_out;
+mod flow;
 mod group_splits;
 mod idempotence;
 mod leader;

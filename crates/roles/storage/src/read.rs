@@ -84,7 +84,7 @@ impl ClientRead {
 
         let shared = host.shared();
         let no = shard_no(host, &shared, &request)?;
-        let budget = ReadBudget::of(&request);
+        let budget = ReadBudget::of(host, &request);
         budget.begin(host, no, &request).await?;
         Ok(ClientRead { shared, no, budget, start: request.from, request })
     }

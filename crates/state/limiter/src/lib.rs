@@ -15,6 +15,6 @@ mod token_bucket;
 pub use anabranch_types::ShardLimits;
 pub use load_meter::LoadMeter;
 pub use on_demand::{HotKey, OpenShard, Plan, ShardBounds, ShardChange, plan};
-pub use shard_budget::{Bucket, Consumed, Exceeded, ShardBudget};
+pub use shard_budget::{Bucket, Consumed, Exceeded, Following, ShardBudget};
 pub use shard_load::{Cut, HeaviestKey, LoadRate, ShardLoad};
 pub use token_bucket::{RateExceeded, TokenBucket};

@@ -1,6 +1,7 @@
 //! The four token buckets of one shard.
 
 use crate::token_bucket::{RateExceeded, TokenBucket};
+use anabranch_types::limits::GET_RECORDS_BYTES_MAX;
 use anabranch_types::{Monotonic, ShardLimits};
 use std::fmt;
 use std::num::NonZeroU64;
@@ -64,6 +65,22 @@ pub struct ShardBudget {
     write_records: TokenBucket,
     read_bytes: TokenBucket,
     read_calls: TokenBucket,
+    /// What pollers have read beyond the limit. Follow calls may read as much, even if the pollers want more.
+    owed_to_follow: u64,
+    /// Whether a Follow call has wanted to read since the last poll.
+    is_followed: bool,
+}
+
+/// How far a Follow call is behind. It waits for the byte limit, whereas a poller is rejected. So without a rule it
+/// would always come first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Following {
+    /// It reads no faster than the shard is written, so it needs to leave no room.
+    AtTip,
+    /// It gets what the pollers leave. If they want everything, it gets half.
+    NearTip,
+    /// The same, but it gets only a fifth.
+    Searching,
 }
 
 impl ShardBudget {
@@ -110,6 +127,8 @@ impl ShardBudget {
             write_records: bucket(limits.write_records_per_second),
             read_bytes: bucket(limits.read_bytes_per_second),
             read_calls: bucket(limits.read_calls_per_second),
+            owed_to_follow: 0,
+            is_followed: false,
         }
     }
 
@@ -143,24 +162,40 @@ impl ShardBudget {
     /// # Errors
     /// [`Exceeded`] if a read limit is exceeded. Nothing is charged then.
     pub fn admit_read_call(&mut self, now: Monotonic) -> Result<(), Exceeded> {
-        let ready = [(Bucket::ReadBytes, self.read_bytes.ready(now)), (Bucket::ReadCalls, self.read_calls.ready(now))];
-        longest_wait(ready)?;
+        // A poller that retries without a pause would otherwise be there before a waiting Follow call.
+        let kept = if self.is_followed && self.owed_to_follow > 0 { self.read_bytes.rate().get() / 8 } else { 0 };
+        let bytes = self.read_bytes.ready_above(kept, now);
+        longest_wait([(Bucket::ReadBytes, bytes), (Bucket::ReadCalls, self.read_calls.ready(now))])?;
         self.read_calls.charge(1, now);
+        self.is_followed = false;
         Ok(())
     }
 
-    /// Admits a read that follows the shard's tip. It costs no call and only needs the byte bucket to be out of debt.
+    /// Admits a read of a Follow call. It costs no call, and leaves three quarters of the burst to the pollers.
     ///
     /// # Errors
-    /// [`Exceeded`] if the byte limit is exceeded.
-    pub fn admit_following_read(&mut self, now: Monotonic) -> Result<(), Exceeded> {
+    /// [`Exceeded`] if it must wait for the byte limit.
+    pub fn admit_following_read(&mut self, following: Following, now: Monotonic) -> Result<(), Exceeded> {
+        let rate = self.read_bytes.rate().get();
+        self.is_followed = true;
+        if self.read_bytes.ready_above(rate - 1, now).is_ok() {
+            self.owed_to_follow = 0;
+        }
+        let kept = if following == Following::AtTip || self.owed_to_follow > 0 { 0 } else { rate / 4 * 3 };
         let exceeded = |RateExceeded { retry_after }| Exceeded { bucket: Bucket::ReadBytes, retry_after };
-        self.read_bytes.ready(now).map_err(exceeded)
+        self.read_bytes.ready_above(kept, now).map_err(exceeded)
     }
 
-    /// Charges the bytes of an admitted call's response, which may put the bucket into debt.
-    pub fn charge_read_bytes(&mut self, bytes: u64, now: Monotonic) {
+    /// Charges the bytes of an admitted read, which may put the bucket into debt. A poll has no `following`.
+    pub fn charge_read_bytes(&mut self, bytes: u64, following: Option<Following>, now: Monotonic) {
         self.read_bytes.charge(bytes, now);
+        let owed = self.owed_to_follow;
+        self.owed_to_follow = match following {
+            None if self.read_bytes.ready(now).is_ok() => owed,
+            None => owed.saturating_add(bytes).min(GET_RECORDS_BYTES_MAX),
+            Some(Following::AtTip | Following::NearTip) => owed.saturating_sub(bytes),
+            Some(Following::Searching) => owed.saturating_sub(bytes.saturating_mul(4)),
+        };
     }
 
     fn earn(&mut self, elapsed: Duration) {
@@ -205,11 +240,54 @@ mod tests {
     #[test]
     fn a_follower_pays_bytes_and_no_calls() {
         let mut budget = ShardBudget::new(&ShardLimits::default(), START);
-        (0..100).for_each(|_| budget.admit_following_read(START).expect("no bytes were read"));
+        (0..100).for_each(|_| budget.admit_following_read(Following::AtTip, START).expect("no bytes were read"));
         (0..5).for_each(|_| budget.admit_read_call(START).expect("all five calls are left"));
-        budget.charge_read_bytes(3 * 1024 * 1024, START);
-        let error = budget.admit_following_read(START).expect_err("1 MiB of debt");
+        budget.charge_read_bytes(3 * 1024 * 1024, None, START);
+        let error = budget.admit_following_read(Following::AtTip, START).expect_err("1 MiB of debt");
         assert_eq!((error.bucket, error.retry_after.as_millis()), (Bucket::ReadBytes, 500));
+    }
+
+    /// Runs a poller and a Follow call for 100 s. The poller wants `poll_bytes` every `interval_ms`, and retries at once.
+    /// Returns the bytes per second of both, and the number of throttled polls.
+    fn share(poll_bytes: u64, interval_ms: u64, following: Following) -> (u64, u64, u64) {
+        let mut budget = ShardBudget::new(&ShardLimits::default(), START);
+        let (mut polled, mut followed, mut throttled, mut poll_at, mut follow_at) = (0, 0, 0, 0, START);
+        for millis in 0..100_000 {
+            let now = START + Duration::from_millis(millis);
+            if millis >= poll_at && budget.admit_read_call(now).inspect_err(|_| throttled += 1).is_ok() {
+                budget.charge_read_bytes(poll_bytes, None, now);
+                polled += poll_bytes;
+                poll_at = millis + interval_ms;
+            }
+            match (now >= follow_at).then(|| budget.admit_following_read(following, now)) {
+                Some(Ok(())) => {
+                    budget.charge_read_bytes(64 << 10, Some(following), now);
+                    followed += 64 << 10;
+                }
+                Some(Err(exceeded)) => follow_at = now + exceeded.retry_after + Duration::from_millis(5),
+                None => {}
+            }
+        }
+        (polled / 100, followed / 100, throttled)
+    }
+
+    #[test]
+    fn a_search_gets_what_the_pollers_leave_and_throttles_none() {
+        for (poll_bytes, interval_ms) in [(100_000, 1_000), (1_000_000, 1_000), (350_000, 200), (1_400_000, 1_000)] {
+            let (polled, followed, throttled) = share(poll_bytes, interval_ms, Following::Searching);
+            assert_eq!(throttled, 0);
+            assert!((2_000_000..2_130_000).contains(&(polled + followed)), "{polled} {followed}");
+        }
+    }
+
+    #[test]
+    fn greedy_pollers_leave_half_to_a_call_near_the_tip_and_a_fifth_to_a_search() {
+        for (following, percent) in [(Following::NearTip, 45..55), (Following::Searching, 17..25)] {
+            for poll_bytes in [1 << 20, 10 << 20] {
+                let (polled, followed, _) = share(poll_bytes, 0, following);
+                assert!(percent.contains(&(followed * 100 / (polled + followed))), "{polled} {followed}");
+            }
+        }
     }
 
     #[test]
@@ -221,7 +299,7 @@ mod tests {
         assert_eq!(budget.admit_read_call(START).expect_err("the sixth").bucket, Bucket::ReadCalls);
         let later = START + Duration::from_secs(1);
         budget.admit_read_call(later).expect("a second later");
-        budget.charge_read_bytes(10 * 1024 * 1024, later);
+        budget.charge_read_bytes(10 * 1024 * 1024, None, later);
         let error = budget.admit_read_call(later).expect_err("8 MiB of debt");
         assert_eq!(error.bucket, Bucket::ReadBytes);
         assert_eq!(error.retry_after.as_millis(), 4_000);

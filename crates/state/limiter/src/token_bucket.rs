@@ -64,9 +64,15 @@ impl TokenBucket {
     /// # Errors
     /// [`RateExceeded`] if it would not.
     pub fn ready(&mut self, now: Monotonic) -> Result<(), RateExceeded> {
+        self.ready_above(0, now)
+    }
+
+    /// Like [`ready`](Self::ready), for a caller that must leave `kept` units to others. They are fewer than the rate.
+    pub(crate) fn ready_above(&mut self, kept: u64, now: Monotonic) -> Result<(), RateExceeded> {
         self.refill(now);
         debug_assert!(self.balance <= self.capacity(), "a burst is at most one second of the rate (I8)");
-        if self.balance > 0 { Ok(()) } else { Err(RateExceeded { retry_after: self.time_until_positive() }) }
+        let spare = clamped(i128::from(self.balance) - i128::from(kept) * MICRO);
+        if spare > 0 { Ok(()) } else { Err(RateExceeded { retry_after: self.time_to_earn(spare.unsigned_abs()) }) }
     }
 
     /// Charges `units` regardless of the balance, for work that is already done.
@@ -107,10 +113,9 @@ impl TokenBucket {
         clamped(i128::from(self.units_per_second.get()) * MICRO)
     }
 
-    fn time_until_positive(&self) -> Duration {
-        debug_assert!(self.balance <= 0, "only an exhausted bucket makes its caller wait");
-        let missing = self.balance.unsigned_abs().saturating_add(1);
-        Duration::from_micros(missing.div_ceil(self.units_per_second.get()))
+    /// The time until a debt of `micro_units` has become a positive balance.
+    fn time_to_earn(&self, micro_units: u64) -> Duration {
+        Duration::from_micros(micro_units.saturating_add(1).div_ceil(self.units_per_second.get()))
     }
 }
 

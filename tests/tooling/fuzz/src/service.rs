@@ -105,7 +105,7 @@ pub fn context() -> RequestContext {
         numbering: anabranch_api::Numbering::None,
         spans: std::collections::BTreeMap::new(),
         stream_uid: None,
-        send_window: None,
+        outflow: None,
     }
 }
 
@@ -299,8 +299,7 @@ impl Script {
             millis_behind_latest: input.u64(),
             child_shards: many(input, child),
             trimmed: None,
-            holder: anabranch_types::Holder::Anonymous,
-            turn: None,
+            grant: None,
         });
         if let Ok(output) = &result {
             *self.last_output.lock() = ApiOutput::Records(output.clone());

@@ -8,9 +8,7 @@ use super::{Call, Output, dry_run};
 use crate::encoding::Encoding;
 use crate::model::Fields;
 use anabranch_api::{ApiError, DryRun, GetRecords, ShardIterator};
-use anabranch_runtime::Turn;
-use bytes::Bytes;
-use std::time::Duration;
+use anabranch_runtime::Grant;
 
 pub(super) async fn serve(call: Call<'_>, fields: Fields) -> Result<Output, ApiError> {
     if dry_run::is_requested(&fields) {
@@ -19,13 +17,16 @@ pub(super) async fn serve(call: Call<'_>, fields: Fields) -> Result<Output, ApiE
             .map(Output::Buffered);
     }
     let mut slice = call.service.get_records(call.context, read(fields)?).await?;
-    let holder = slice.holder.clone();
-    let turn = slice.turn.take();
+    let grant = slice.grant.take();
     let response = match call.encoding {
         Encoding::Json => json::encode(slice),
         Encoding::Cbor => cbor::encode(slice),
     };
-    Ok(Output::Page(Turn::hold(turn, Bytes::from(response)), holder))
+    Ok(if grant.is_some() {
+        Output::Page(Grant::hold(grant, response.into()))
+    } else {
+        Output::Buffered(response.into())
+    })
 }
 
 fn read(mut fields: Fields) -> Result<GetRecords, ApiError> {
@@ -35,7 +36,6 @@ fn read(mut fields: Fields) -> Result<GetRecords, ApiError> {
         limit: count(&mut fields, "Limit"),
         stream_arn: stream_arn(&mut fields)?,
         bytes_max: None,
-        wait_max: Duration::ZERO,
     })
 }
 

@@ -5,7 +5,7 @@ use crate::event_stream::{DecodedMessage, read as read_message};
 use crate::kinesis::Operation;
 use crate::kinesis::bad_inputs::{as_json, encoded, good_input};
 use anabranch_api::{ApiError, ChildShard, ErrorCode, Record, SubscribeToShardEvent};
-use anabranch_runtime::{MemoryBudget, SLOW_AFTER};
+use anabranch_runtime::MemoryBudget;
 use anabranch_types::limits::SUBSCRIPTION_TAKEOVER_AFTER;
 use anabranch_types::{Counter, HashKeyRange, SequenceNumber, ShardEpoch, ShardId};
 use hyper::client::conn::{http1, http2};
@@ -34,7 +34,7 @@ pub(super) fn event(data: &[u8]) -> SubscribeToShardEvent {
         child_shards: Vec::new(),
         trimmed: None,
         encoded: None,
-        turn: None,
+        grant: None,
     }
 }
 
@@ -221,11 +221,9 @@ async fn a_stream_ends_cleanly_when_the_node_drains() {
 #[tokio::test(start_paused = true)]
 async fn a_node_ends_no_subscription_before_its_client_may_subscribe_again() {
     let failed = server_with(options(), vec![Err(ApiError::new(ErrorCode::InternalFailure, "corrupt"))]);
-    let limited = HttpOptions { memory: MemoryBudget::new(1 << 20), ..options() };
-    let without_memory = server_with(limited, vec![Ok(event(&vec![7; 2 << 20]))]);
     let drained = endless_server();
     drained.api_tasks().shutdown(Duration::from_secs(1)).await.expect("nothing runs");
-    for (server, decode) in [(failed, 2), (without_memory, 1), (drained, 2)] {
+    for (server, decode) in [(failed, 2), (drained, 2)] {
         let started = Instant::now();
         let bytes = bytes_of(server.handle(subscribe(Encoding::Json)).await).await;
         assert_eq!(messages(&bytes).len(), decode);
@@ -234,36 +232,17 @@ async fn a_node_ends_no_subscription_before_its_client_may_subscribe_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_message_is_charged_until_its_client_has_read_it() {
+async fn the_grant_of_an_event_lasts_until_its_client_has_read_it() {
     let memory = MemoryBudget::new(1 << 20);
-    let large = || Ok(event(&vec![7; 400 << 10]));
-    let limited = HttpOptions { memory: memory.clone(), ..options() };
-    let server = server_with(limited, vec![large(), large(), large()]);
+    let granted = SubscribeToShardEvent { grant: memory.try_grant(400 << 10), ..event(&vec![7; 400 << 10]) };
+    let server = server_with(options(), vec![Ok(granted)]);
     let mut body = server.handle(subscribe(Encoding::Json)).await.into_body();
     body.frame().await.expect("the initial response").expect("whole");
-    let first = body.frame().await.expect("an event").expect("whole").into_data().expect("data");
-    assert_eq!(memory.free_bytes(), (1 << 20) - first.len());
-    let others = memory.charge(memory.free_bytes()).expect("all that is free");
-    assert!(body.frame().await.is_none(), "no memory for the next one: the client subscribes again");
-    drop((first, others, body));
+    let message = body.frame().await.expect("an event").expect("whole").into_data().expect("data");
+    drop((body, server));
+    assert_eq!(memory.free_bytes(), (1 << 20) - message.len());
+    drop(message);
     assert_eq!(memory.free_bytes(), 1 << 20);
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_client_that_does_not_read_is_evicted_when_others_need_the_memory() {
-    let memory = MemoryBudget::new(2 << 20);
-    let limited = HttpOptions { memory: memory.clone(), ..options() };
-    let server = server_with(limited, (0..9).map(|_| Ok(event(&vec![7; 700 << 10]))).collect());
-    let (mut sender, connection) = http1::handshake(TokioIo::new(connect(&server))).await.expect("handshake");
-    let connection = tokio::spawn(connection);
-    let response = sender.send_request(subscribe(Encoding::Json)).await.expect("a response");
-    tokio::time::sleep(SLOW_AFTER + Duration::from_secs(1)).await;
-    assert!(memory.free_bytes() < 2 << 20, "an event waits for its client");
-    assert!(memory.charge(2 << 20).is_err());
-    assert!(response.into_body().collect().await.is_err(), "it was cut off");
-    drop((sender, connection));
-    tokio::time::sleep(Duration::from_secs(1)).await;
-    assert_eq!(memory.free_bytes(), 2 << 20);
 }
 
 #[tokio::test(start_paused = true)]

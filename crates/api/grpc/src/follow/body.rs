@@ -1,10 +1,9 @@
 //! The response body of Follow. It frames the messages itself, because tonic's encoder would copy their chunks.
 
-use crate::charged_body::{CallMemory, no_memory};
 use crate::framing::PREFIX_BYTES;
 use crate::streaming::ResponseStream;
 use anabranch_proto::latest::FollowResponse;
-use anabranch_runtime::{BudgetExhausted, ClientWait, Turn};
+use anabranch_runtime::Grant;
 use bytes::{BufMut, Bytes};
 use futures::{StreamExt, stream};
 use http::HeaderMap;
@@ -27,22 +26,20 @@ const COPIED_BYTES_MAX: usize = 16 << 10;
 /// A `FollowResponse` whose `chunks` are still in separate buffers.
 pub(crate) struct Message {
     pub fields: FollowResponse,
-    /// They are already charged to the memory budget.
     pub lists: Vec<Bytes>,
-    pub turn: Option<Turn>,
+    /// That of its whole page.
+    pub grant: Option<Grant>,
 }
 
 impl Message {
-    /// The prefix and the encoded message, in pieces that wait for the client.
-    fn into_frames(self, memory: &CallMemory) -> Result<Vec<Bytes>, BudgetExhausted> {
-        let Message { fields, mut lists, turn } = self;
+    /// The prefix and the encoded message, in pieces that keep the grant.
+    fn into_frames(self) -> Vec<Bytes> {
+        let Message { fields, mut lists, grant } = self;
         let chunks_bytes: usize = lists.iter().map(Bytes::len).sum();
         let copied_bytes = if chunks_bytes <= COPIED_BYTES_MAX { chunks_bytes } else { 0 };
         let mut head = Vec::with_capacity(PREFIX_BYTES + fields.encoded_len() + FIELD_HEAD_BYTES_MAX + copied_bytes);
         head.put_bytes(0, PREFIX_BYTES);
         fields.encode(&mut head).expect("a vector grows");
-        // The charge of its records makes room for that of their copy.
-        drop(fields);
         if chunks_bytes > 0 {
             encode_key(CHUNKS_FIELD, WireType::LengthDelimited, &mut head);
             encode_varint(chunks_bytes as u64, &mut head);
@@ -52,21 +49,7 @@ impl Message {
         if copied_bytes > 0 {
             lists.drain(..).for_each(|list| head.put_slice(&list));
         }
-        let unread = |bytes: Bytes| Bytes::from_owner(Unread { _wait: memory.wait_for_client(bytes.len()), bytes });
-        let frames = [memory.outgoing(head.into())?].into_iter().chain(lists.into_iter().map(unread));
-        Ok(frames.map(|frame| Turn::hold(turn.clone(), frame)).collect())
-    }
-}
-
-/// Bytes that can be evicted until the connection has written them.
-struct Unread {
-    bytes: Bytes,
-    _wait: ClientWait,
-}
-
-impl AsRef<[u8]> for Unread {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
+        [head.into()].into_iter().chain(lists).map(|frame| Grant::share(grant.as_ref(), frame)).collect()
     }
 }
 
@@ -76,15 +59,14 @@ pub(crate) struct FollowBody(Arc<Mutex<Body>>);
 
 impl FollowBody {
     /// A response without messages, which [`FollowBody::install`] completes.
-    pub fn response(messages: ResponseStream<Message>, memory: CallMemory) -> Response<ResponseStream<FollowResponse>> {
-        let frames = stream::unfold(Some((messages, memory)), |state| async {
-            let (mut messages, memory) = state?;
-            let status = match messages.next().await.map(|next| next.map(|message| message.into_frames(&memory))) {
-                Some(Ok(Ok(frames))) => {
-                    let frames: Vec<_> = frames.into_iter().map(Frame::data).map(Ok).collect();
-                    return Some((frames, Some((messages, memory))));
+    pub fn response(messages: ResponseStream<Message>) -> Response<ResponseStream<FollowResponse>> {
+        let frames = stream::unfold(Some(messages), |messages| async {
+            let mut messages = messages?;
+            let status = match messages.next().await {
+                Some(Ok(message)) => {
+                    let frames: Vec<_> = message.into_frames().into_iter().map(Frame::data).map(Ok).collect();
+                    return Some((frames, Some(messages)));
                 }
-                Some(Ok(Err(BudgetExhausted))) => no_memory(),
                 Some(Err(status)) => status,
                 None => Status::ok(""),
             };
@@ -108,20 +90,20 @@ impl FollowBody {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use anabranch_runtime::{MemoryBudget, SLOW_AFTER};
+    use anabranch_runtime::MemoryBudget;
     use proptest::prelude::*;
     use proptest::test_runner::RngSeed;
-    use tokio_util::sync::CancellationToken;
 
-    #[tokio::test(start_paused = true)]
-    async fn a_large_list_is_neither_copied_nor_charged_again_and_can_be_evicted() {
-        let (budget, evict) = (MemoryBudget::new(100_000), CancellationToken::new());
-        let list = budget.charge(90_000).expect("it fits").hold(vec![7; 60_000].into());
-        let message = Message { fields: FollowResponse::default(), lists: vec![list.clone()], turn: None };
-        let frames = message.into_frames(&CallMemory::new(budget.clone(), evict.clone())).expect("it needs no memory");
+    #[test]
+    fn a_large_list_is_not_copied_and_keeps_its_grant() {
+        let budget = MemoryBudget::new(100_000);
+        let list = Bytes::from(vec![7; 60_000]);
+        let message =
+            Message { fields: FollowResponse::default(), lists: vec![list.clone()], grant: budget.try_grant(60_000) };
+        let frames = message.into_frames();
         assert_eq!((frames[1].as_ptr(), budget.free_bytes()), (list.as_ptr(), 10_000));
-        tokio::time::advance(SLOW_AFTER).await;
-        assert!(budget.charge(50_000).is_err() && evict.is_cancelled());
+        drop(frames);
+        assert_eq!(budget.free_bytes(), 100_000);
     }
 
     proptest! {
@@ -135,8 +117,7 @@ mod tests {
             let lists: Vec<Bytes> = (0..).zip(sizes).map(|(byte, size)| vec![byte; size].into()).collect();
             let fields = FollowResponse { millis_behind_latest, ..FollowResponse::default() };
             let expected = FollowResponse { chunks: lists.concat().into(), ..fields.clone() }.encode_to_vec();
-            let memory = CallMemory::new(MemoryBudget::unbounded(), CancellationToken::new());
-            let frames = Message { fields, lists, turn: None }.into_frames(&memory)?;
+            let frames = Message { fields, lists, grant: None }.into_frames();
             prop_assert_eq!(frames.concat(), [&[0][..], &(expected.len() as u32).to_be_bytes(), &expected].concat());
         }
     }

@@ -2,13 +2,16 @@
 
 use super::body::Message;
 use crate::wire;
-use anabranch_api::{GetRecordsOutput, ReadRecords, Record};
+use anabranch_api::{FollowPage, ReadRecords, Record};
 use anabranch_proto::latest::FollowResponse;
 use anabranch_types::{ChunkList, SequenceNumber, Timestamp};
 
 /// At least one message. Each holds up to `bytes_max` once it is expanded, or one larger record or list.
-pub(super) fn split(page: GetRecordsOutput<ReadRecords>, bytes_max: u64) -> impl Iterator<Item = Message> {
-    let GetRecordsOutput { records, millis_behind_latest, mut child_shards, mut trimmed, mut turn, .. } = page;
+pub(super) fn split(page: FollowPage, bytes_max: u64) -> impl Iterator<Item = Message> {
+    let FollowPage { records, millis_behind_latest, mut child_shards, mut trimmed, mut grant } = page;
+    if let (ReadRecords::Packed { chunks, .. }, Some(grant)) = (&records, &grant) {
+        grant.resize(chunks.list_bytes());
+    }
     let (mut records, mut lists, base) = match records {
         ReadRecords::Unpacked(records) => (records.into_iter(), Vec::new().into_iter(), String::new()),
         ReadRecords::Packed { epoch, chunks } => {
@@ -36,7 +39,7 @@ pub(super) fn split(page: GetRecordsOutput<ReadRecords>, bytes_max: u64) -> impl
             None => (fields.child_shards, is_done) = (child_shards.drain(..).map(wire::child_out).collect(), true),
         }
         let lists = lists.by_ref().take(list_count).map(|list| list.bytes().clone()).collect();
-        Some(Message { fields, lists, turn: turn.take() })
+        Some(Message { fields, lists, grant: if is_done { grant.take() } else { grant.clone() } })
     })
 }
 

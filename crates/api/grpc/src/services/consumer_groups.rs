@@ -2,18 +2,13 @@
 
 use crate::call::Call;
 use crate::errors::CallError;
-use crate::streaming::{self, BUFFERED_MESSAGES_MAX, StreamResult, while_open};
+use crate::streaming::{self, StreamResult};
 use crate::wire::{self, groups};
 use anabranch_api::{self as api, ApiError, ErrorCode, GroupEvents, GroupUpdate, WorkerId};
 use anabranch_proto::latest::*;
-use anabranch_runtime::Turn;
-use anabranch_types::limits::RECORD_BYTES_DEFAULT;
 use futures::StreamExt;
-use futures::future::OptionFuture;
-use prost::Message;
 use std::time::Duration;
-use tokio::sync::mpsc;
-use tonic::{Request, Status};
+use tonic::Request;
 
 const HANDOVER_TIME_MAX: Duration = Duration::from_secs(3_600);
 
@@ -33,49 +28,6 @@ fn worker_in(worker: Option<Worker>) -> Result<Worker, CallError> {
     worker.ok_or_else(|| CallError::field("worker", "must be set to the worker of a heartbeat"))
 }
 
-/// Sends a worker's events until the client cancels, the node drains or the membership ends.
-async fn send_events(
-    call: Call,
-    group: Option<GroupRef>,
-    reports_start: bool,
-    mut events: GroupEvents,
-    messages: mpsc::Sender<(ConsumeResponse, Option<Turn>)>,
-) -> Result<(), Status> {
-    while let Some(Some(event)) = while_open(&call, &messages, events.next()).await? {
-        let event = event.map_err(|error| CallError::from(error).to_status())?;
-        if let api::GroupEvent::Records { holder, .. } = &event {
-            call.bytes.set_holder(holder.clone());
-        }
-        let (count, plain_bytes) = measure(&event);
-        let message = groups::event_out(&group, event, reports_start, call.accepts_compressed);
-        let message = message.map_err(|error| error.to_status())?;
-        let held_bytes = message.encoded_len().max(plain_bytes);
-        // A batch cannot shrink below one record, and a buffer of the largest ones would fill the group's account.
-        let (turn, written) = (count == 1 && held_bytes as u64 > RECORD_BYTES_DEFAULT).then(Turn::of_own_call).unzip();
-
-        let sent = async {
-            let wait = call.bytes.wait_for_client(held_bytes.saturating_mul(1 + BUFFERED_MESSAGES_MAX));
-            let is_sent = messages.send((message, turn)).await.is_ok();
-            drop(wait);
-            OptionFuture::from(written).await;
-            is_sent
-        };
-        if while_open(&call, &messages, sent).await? != Some(true) {
-            break;
-        }
-    }
-    Ok(())
-}
-
-/// The number of records in `event`, and their expanded size if they are packed.
-fn measure(event: &api::GroupEvent) -> (usize, usize) {
-    let api::GroupEvent::Records { records, .. } = event else { return (0, 0) };
-    match records {
-        api::ReadRecords::Packed { chunks, .. } => (chunks.len(), chunks.plain_bytes()),
-        api::ReadRecords::Unpacked(records) => (records.len(), 0),
-    }
-}
-
 async fn join(call: &Call, request: ConsumeRequest) -> Result<GroupEvents, CallError> {
     Ok(call.groups()?.consume(&call.context(), groups::consume_in(request)?).await?)
 }
@@ -86,14 +38,19 @@ pub(super) async fn consume(call: &Call, request: Request<ConsumeRequest>) -> St
     let group = request.get_ref().group.clone();
     let reports_start = request.metadata().contains_key("anabranch-report-start");
     let mut request = request.into_inner();
-    // Every released Rust client sets that key. It renews on a timer, and `trigger` and `multilang` pass its batches on.
+    // The Rust client of 0.7.0 sets only that key. It renews on a timer, so its batches need not start small.
     if reports_start && request.max_records == 0 {
         request.max_records = u32::MAX;
     }
     let events = join(call, request).await.map_err(|error| error.to_status())?;
     call.bytes.release_all();
-    let run = |messages| send_events(call.clone(), group, reports_start, events, messages);
-    Ok(streaming::open_reader(call, permit, "grpc_consume", run).map(|messages| streaming::in_turns(call, messages)))
+    let accepts_compressed = call.accepts_compressed;
+    let messages = events.map(move |event| {
+        let mut event = event?;
+        let grant = if let api::GroupEvent::Records { grant, .. } = &mut event { grant.take() } else { None };
+        Ok((groups::event_out(&group, event, reports_start, accepts_compressed)?, grant))
+    });
+    Ok(streaming::open_encoded(call, permit, "grpc_consume", messages))
 }
 
 pub(super) async fn checkpoint(call: &Call, request: CheckpointRequest) -> Result<CheckpointResponse, CallError> {

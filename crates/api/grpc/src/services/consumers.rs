@@ -3,12 +3,13 @@
 use crate::call::Call;
 use crate::errors::CallError;
 use crate::streaming::{self, StreamResult};
-use crate::subscribe;
 use crate::wire;
 use anabranch_api::{
     ConsumerPage, DeregisterStreamConsumer, DescribeStreamConsumer, ListStreamConsumers, RegisterStreamConsumer,
 };
+use anabranch_api::{SubscribeToShard, SubscribeToShardEvent, Subscription};
 use anabranch_proto::latest::*;
+use anabranch_runtime::Grant;
 use tonic::Request;
 
 pub(super) async fn register_stream_consumer(
@@ -66,9 +67,27 @@ pub(super) async fn subscribe_to_shard(
 ) -> StreamResult<SubscribeToShardResponse> {
     // Acquire the permit first, because subscribing ends the consumer's running subscription.
     let permit = streaming::admit_shard_read(call)?;
-    let subscription = subscribe::begin(call, request.into_inner()).await.map_err(|error| error.to_status())?;
+    let subscription = subscribe(call, request.into_inner()).await.map_err(|error| error.to_status())?;
     call.bytes.release_all();
-    let run = |messages| subscribe::run(call.clone(), subscription, messages);
-    Ok(streaming::open_reader(call, permit, "grpc_subscription", run)
-        .map(|messages| streaming::in_turns(call, messages)))
+    let events = futures::stream::try_unfold(subscription, |mut subscription| async move {
+        Ok(subscription.next_event().await?.map(|event| (event_out(event), subscription)))
+    });
+    Ok(streaming::open_encoded(call, permit, "grpc_subscription", events))
+}
+
+async fn subscribe(call: &Call, request: SubscribeToShardRequest) -> Result<Box<dyn Subscription>, CallError> {
+    let consumer = wire::consumer_arn_in(&request.consumer_arn, "consumer_arn")?;
+    let start = wire::position_in(request.position)?;
+    let input = SubscribeToShard { consumer, shard: request.shard_id, start };
+    Ok(call.service.subscribe_to_shard(&call.context(), input).await?)
+}
+
+fn event_out(event: SubscribeToShardEvent) -> (SubscribeToShardResponse, Option<Grant>) {
+    let message = SubscribeToShardResponse {
+        records: event.records.into_iter().map(wire::record_out).collect(),
+        continuation_sequence_number: event.continuation.map(|number| number.to_string()),
+        millis_behind_latest: event.millis_behind_latest,
+        child_shards: event.child_shards.into_iter().map(wire::child_out).collect(),
+    };
+    (message, event.grant)
 }

@@ -11,7 +11,6 @@ use anabranch_proto::latest::PutEntry as SentEntry;
 use anabranch_proto::latest::put_result::Result as Outcome;
 use anabranch_proto::latest::*;
 use anabranch_types::{SequenceNumber, limits};
-use std::time::Duration;
 use tonic::{Request, Streaming};
 
 /// The data and key bytes of a GetRecords response, unless the client requests more. With the metadata of 10,000
@@ -86,10 +85,9 @@ pub(super) async fn get_records(call: &Call, request: GetRecordsRequest) -> Resu
         return Err(CallError::field("max_bytes", "must be from 1 to 10,485,760"));
     }
     let iterator = ShardIterator(request.shard_iterator);
-    let input = GetRecords { iterator, limit, stream_arn: None, bytes_max: Some(bytes_max), wait_max: Duration::ZERO };
+    let input = GetRecords { iterator, limit, stream_arn: None, bytes_max: Some(bytes_max) };
     let page = call.service.get_chunks(&call.context(), input).await?;
-    call.bytes.set_holder(page.holder);
-    call.bytes.send_next_in(page.turn);
+    call.bytes.send_next_with(page.grant);
     let (records, packed) = wire::records_out(page.records, call.accepts_compressed)?;
     Ok(GetRecordsResponse {
         records,
@@ -109,9 +107,10 @@ pub(super) async fn produce(call: &Call, request: Request<Streaming<ProduceReque
 
 pub(super) async fn follow(call: &Call, request: Request<FollowRequest>) -> StreamResult<FollowResponse> {
     let permit = streaming::admit_shard_read(call)?;
-    let cursor = follow::locate(call, request).await.map_err(|error| error.to_status())?;
+    let is_packed = request.metadata().contains_key("anabranch-packed");
+    let pages = follow::begin(call, request.into_inner()).await.map_err(|error| error.to_status())?;
     call.bytes.release_all();
-    let run = |messages| follow::run(call.clone(), cursor, messages);
+    let run = |messages| follow::run(call.clone(), pages, is_packed, messages);
     let messages = streaming::open_reader(call, permit, "grpc_follow", run).into_inner();
-    Ok(follow::FollowBody::response(messages, call.bytes.clone()))
+    Ok(follow::FollowBody::response(messages))
 }

@@ -79,7 +79,7 @@ fn event(nth: u64) -> SubscribeToShardEvent {
         child_shards: Vec::new(),
         trimmed: None,
         encoded: None,
-        turn: None,
+        grant: None,
     }
 }
 

@@ -189,8 +189,7 @@ fn respond_about_records(fake: &FakeKinesis) {
             millis_behind_latest: 7,
             child_shards: if ended { vec![child()] } else { Vec::new() },
             trimmed: None,
-            holder: anabranch_types::Holder::Anonymous,
-            turn: None,
+            grant: None,
         })
     });
 }

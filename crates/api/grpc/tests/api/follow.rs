@@ -2,34 +2,40 @@
 
 use crate::fake::{child, number, record};
 use crate::harness::{Harness, account, details, orders};
-use anabranch_api::testing::FakeKinesis;
 use anabranch_api::{ApiError, ErrorCode, GetRecords, GetRecordsOutput, ReadRecords, Record, ShardIterator};
 use anabranch_grpc_api::{GrpcLimits, GrpcOptions};
 use anabranch_http::Verification;
 use anabranch_proto::v1::records_client::RecordsClient;
 use anabranch_proto::v1::starting_position::{Here, Start};
 use anabranch_proto::v1::*;
-use anabranch_types::{ChunkList, Chunks, SequenceNumber};
+use anabranch_runtime::MemoryBudget;
+use anabranch_types::{ChunkList, Chunks, Holder, SequenceNumber, StreamUid};
 use futures::FutureExt;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
 use tonic::{Code, Request, Streaming};
+
+const PAGE_BYTES: u64 = 1 << 20;
 
 /// A shard that its test writes to; iterators are positions in it.
 #[derive(Clone)]
 struct Shard {
     state: watch::Sender<(Vec<Record>, bool)>,
     reads: Arc<Mutex<Vec<GetRecords>>>,
+    memory: MemoryBudget,
 }
 
 impl Shard {
     /// Connects the backend to an empty shard.
-    fn of(fake: &FakeKinesis) -> Shard {
-        let shard = Shard { state: watch::channel((Vec::new(), false)).0, reads: Arc::default() };
+    fn of(harness: &Harness) -> Shard {
+        let shard = Shard {
+            state: watch::channel((Vec::new(), false)).0,
+            reads: Arc::default(),
+            memory: harness.memory.clone(),
+        };
         let served = shard.clone();
-        fake.get_records.handle(move |request| {
+        harness.fake.get_records.handle(move |request| {
             let shard = served.clone();
             async move { shard.read(request).await }.boxed()
         });
@@ -41,28 +47,32 @@ impl Shard {
         let from = request.iterator.0.parse().unwrap_or(0);
         let mut changes = self.state.subscribe();
         let more = changes.wait_for(|(records, closed)| records.len() > from || *closed);
-        // Wait as a shard's leader does.
-        let _waited = tokio::time::timeout(request.wait_max, more).await;
+        // The first page comes at once.
+        if request.iterator.0.parse::<usize>().is_ok() {
+            drop(more.await);
+        } else {
+            drop(more);
+        }
         let (all, closed) = self.state.borrow().clone();
         let mut records: Vec<Record> = Vec::new();
         let mut bytes = 0;
         for record in &all[from.min(all.len())..] {
             bytes += record.data.len() as u64;
-            if bytes > request.bytes_max.expect("Follow sets a byte limit") && !records.is_empty() {
+            if bytes > PAGE_BYTES && !records.is_empty() {
                 break;
             }
             records.push(record.clone());
         }
         let next = from + records.len();
         let ended = closed && next == all.len();
+        let grant = self.memory.of(Holder::Stream(StreamUid(1))).try_grant(bytes as usize);
         Ok(GetRecordsOutput {
             records,
             next: (!ended).then(|| ShardIterator(next.to_string())),
             millis_behind_latest: (all.len() - next) as u64,
             child_shards: if ended { vec![child()] } else { Vec::new() },
             trimmed: None,
-            holder: anabranch_types::Holder::Anonymous,
-            turn: None,
+            grant,
         })
     }
 
@@ -72,10 +82,6 @@ impl Shard {
 
     fn close(&self) {
         self.state.send_modify(|(_, closed)| *closed = true);
-    }
-
-    fn reads(&self) -> usize {
-        self.reads.lock().expect("the lock is not poisoned").len()
     }
 }
 
@@ -97,35 +103,28 @@ async fn next(follower: &mut Streaming<FollowResponse>) -> FollowResponse {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_follower_is_woken_by_writes_and_does_not_poll() {
+async fn a_follower_is_woken_by_writes() {
     let harness = Harness::open();
-    let shard = Shard::of(&harness.fake);
+    let shard = Shard::of(&harness);
     let mut follower = follow(&harness).await;
     let first = next(&mut follower).await;
     assert_eq!((texts(&first), first.millis_behind_latest), (Vec::new(), 0));
-    let reads_before = shard.reads();
     shard.write("one");
     let woken = next(&mut follower).await;
     assert_eq!(texts(&woken), ["one"]);
     assert_eq!(woken.records[0].sequence_number, number(1, 0).to_string());
-    // An hour of silence is 450 reads of 8 seconds each, and no message.
     let silence = tokio::time::timeout(Duration::from_secs(3_600), follower.message()).await;
     assert!(silence.is_err(), "{silence:?}");
-    let reads = shard.reads() - reads_before;
-    assert!((449..=452).contains(&reads), "{reads}");
     let begun = harness.env.clock.monotonic();
     shard.write("two");
     assert_eq!(texts(&next(&mut follower).await), ["two"]);
     assert_eq!(harness.env.clock.monotonic(), begun, "at once");
-    let waits: Vec<_> =
-        shard.reads.lock().expect("the lock is not poisoned").iter().map(|read| read.wait_max).collect();
-    assert_eq!((waits[0], waits[1]), (Duration::ZERO, Duration::from_secs(8)));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_closed_shard_ends_the_call_cleanly_with_its_children() {
     let harness = Harness::open();
-    let shard = Shard::of(&harness.fake);
+    let shard = Shard::of(&harness);
     let mut follower = follow(&harness).await;
     next(&mut follower).await;
     shard.write("last");
@@ -139,7 +138,7 @@ async fn a_closed_shard_ends_the_call_cleanly_with_its_children() {
 #[tokio::test(start_paused = true)]
 async fn a_follower_that_does_not_read_stalls_only_itself() {
     let harness = Harness::open();
-    let shard = Shard::of(&harness.fake);
+    let shard = Shard::of(&harness);
     let link = harness.link_with_window(1_000).await;
     let mut slow = RecordsClient::new(link.clone()).follow(from_latest()).await.expect("followed").into_inner();
     next(&mut slow).await;
@@ -162,47 +161,50 @@ async fn a_follower_that_does_not_read_stalls_only_itself() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_follower_that_is_behind_reads_several_messages_at_once_if_it_gets_a_permit() {
-    for (catch_ups_max, reads) in [(1, 2), (0, 4)] {
-        let limits = GrpcLimits { follow_bytes: 20, catch_up_bytes: 100, catch_ups_max, ..GrpcLimits::default() };
-        let harness = Harness::with(GrpcOptions { limits, ..GrpcOptions::new(account(), Verification::FormOnly) });
-        let shard = Shard::of(&harness.fake);
-        let large = "x".repeat(30);
-        let expected = [vec!["first"], vec![large.as_str()], vec!["a", "b"], vec![large.as_str()]];
-        expected.iter().flatten().for_each(|text| shard.write(text));
-        shard.close();
-        let mut follower = follow(&harness).await;
-        for (nth, records) in expected.iter().enumerate() {
-            let (message, is_last) = (next(&mut follower).await, nth == 3);
-            assert_eq!(&texts(&message), records);
-            assert_eq!((message.millis_behind_latest == 0, !message.child_shards.is_empty()), (is_last, is_last));
-        }
-        assert_eq!(shard.reads(), reads);
+async fn a_page_is_sent_in_messages_of_which_only_the_last_is_at_the_tip() {
+    let limits = GrpcLimits { follow_bytes: 20, ..GrpcLimits::default() };
+    let harness = Harness::with(GrpcOptions { limits, ..GrpcOptions::new(account(), Verification::FormOnly) });
+    let shard = Shard::of(&harness);
+    let large = "x".repeat(30);
+    let expected = [vec!["first"], vec![large.as_str()], vec!["a", "b"], vec![large.as_str()]];
+    expected.iter().flatten().for_each(|text| shard.write(text));
+    shard.close();
+    let mut follower = follow(&harness).await;
+    for (nth, records) in expected.iter().enumerate() {
+        let (message, is_last) = (next(&mut follower).await, nth == 3);
+        assert_eq!(&texts(&message), records);
+        assert_eq!((message.millis_behind_latest == 0, !message.child_shards.is_empty()), (is_last, is_last));
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_reads_of_a_catch_up_grow_only_while_its_client_is_fast() {
-    let mut reads = Vec::new();
-    for pause_ms in [0, 200] {
-        let limits = GrpcLimits { follow_bytes: 1, catch_up_bytes: 450_000, ..GrpcLimits::default() };
-        let harness = Harness::with(GrpcOptions { limits, ..GrpcOptions::new(account(), Verification::FormOnly) });
-        let shard = Shard::of(&harness.fake);
-        (0..300).for_each(|_| shard.write(&"x".repeat(50_000)));
-        shard.close();
-        let mut follower = follow(&harness).await;
-        while next(&mut follower).await.child_shards.is_empty() {
-            tokio::time::advance(Duration::from_millis(pause_ms)).await;
-        }
-        reads.push(shard.reads());
-    }
-    assert!(reads[0] <= 12 && reads[1] >= 24, "{reads:?}");
+async fn an_eviction_ends_only_the_unread_call_and_frees_its_memory() {
+    let harness = Harness::open();
+    let shard = Shard::of(&harness);
+    let free = harness.memory.free_bytes();
+    let mut client = RecordsClient::new(harness.link_with_window(1_000).await);
+    let mut unread = client.follow(from_latest()).await.expect("followed").into_inner();
+    let outflow = harness.fake.contexts()[0].outflow.clone().expect("a client's call has one");
+    let mut other = client.follow(from_latest()).await.expect("followed").into_inner();
+    next(&mut other).await;
+    shard.write(&"x".repeat(3_000_000));
+    next(&mut unread).await;
+    assert_eq!(next(&mut other).await.records.len(), 1);
+    assert!(harness.memory.free_bytes() <= free - 3_000_000);
+
+    outflow.evict().cancel();
+    harness.env.sleep(Duration::from_secs(5)).await;
+    assert_eq!(harness.memory.free_bytes(), free);
+    let reset = format!("{:?}", unread.message().await.expect_err("it has ended"));
+    assert!(reset.contains("CANCEL"), "{reset}");
+    shard.write("later");
+    assert_eq!(texts(&next(&mut other).await), ["later"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_packed_stream_has_all_records_in_bounded_messages_and_ends_with_the_children() {
     let harness = Harness::open();
-    let shard = Shard::of(&harness.fake);
+    let shard = Shard::of(&harness);
     let texts: Vec<String> = (0..300).map(|nth| format!("{nth} ").repeat(nth * 7)).collect();
     texts.iter().for_each(|text| shard.write(text));
     shard.close();
@@ -219,83 +221,6 @@ async fn a_packed_stream_has_all_records_in_bounded_messages_and_ends_with_the_c
         assert_eq!((message.millis_behind_latest == 0, !message.child_shards.is_empty()), (is_last, is_last));
     }
     assert!(read == shard.state.borrow().0, "{} records", read.len());
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_throttled_read_is_retried_after_the_hint() {
-    let harness = Harness::open();
-    let (calls, shard) = (Arc::new(Mutex::new(0)), Shard::of(&harness.fake));
-    let (counted, served) = (Arc::clone(&calls), shard.clone());
-    harness.fake.get_records.handle(move |request| {
-        let (calls, shard) = (Arc::clone(&counted), served.clone());
-        async move {
-            let nth = {
-                let mut calls = calls.lock().expect("the lock is not poisoned");
-                *calls += 1;
-                *calls
-            };
-            if nth < 4 {
-                let error = ApiError::new(ErrorCode::ProvisionedThroughputExceeded, "slow down");
-                return Err(error.with_retry_after(Duration::from_millis(700)));
-            }
-            shard.read(request).await
-        }
-        .boxed()
-    });
-    let begun = harness.env.clock.monotonic();
-    let mut follower = follow(&harness).await;
-    next(&mut follower).await;
-    assert_eq!(harness.env.clock.monotonic() - begun, Duration::from_millis(2_100));
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_follower_outlasts_brief_shortages_of_memory_but_no_long_one_and_no_other_outage() {
-    let outage = ApiError::new(ErrorCode::ServiceUnavailable, "later");
-    let shortage = outage.clone().with_retry_after(Duration::from_millis(100));
-    for (error, failures_in_a_row, goes_on) in [(shortage.clone(), 20, true), (shortage, 21, false), (outage, 1, false)]
-    {
-        let harness = Harness::open();
-        let shard = Shard::of(&harness.fake);
-        let (calls, served) = (AtomicU32::new(1), shard.clone());
-        harness.fake.get_records.handle(move |request| {
-            let fails = !calls.fetch_add(1, Ordering::Relaxed).is_multiple_of(failures_in_a_row + 1);
-            let (error, shard) = (error.clone(), served.clone());
-            async move { if fails { Err(error) } else { shard.read(request).await } }.boxed()
-        });
-        let mut follower = follow(&harness).await;
-        if goes_on {
-            next(&mut follower).await;
-            shard.write("one");
-            assert_eq!(texts(&next(&mut follower).await), ["one"]);
-        } else {
-            assert_eq!(follower.message().await.expect_err("the call ends").code(), Code::Unavailable);
-        }
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_expired_iterator_is_renewed_after_the_last_record() {
-    let harness = Harness::open();
-    let shard = Shard::of(&harness.fake);
-    shard.write("one");
-    let (expires, served) = (Arc::new(Mutex::new(true)), shard.clone());
-    harness.fake.get_records.handle(move |request| {
-        let (expires, shard) = (Arc::clone(&expires), served.clone());
-        async move {
-            if request.iterator.0 == "1" && std::mem::take(&mut *expires.lock().expect("the lock is not poisoned")) {
-                return Err(ApiError::new(ErrorCode::ExpiredIterator, "too old"));
-            }
-            shard.read(request).await
-        }
-        .boxed()
-    });
-    let mut follower = follow(&harness).await;
-    assert_eq!(texts(&next(&mut follower).await), ["one"]);
-    while harness.fake.count("GetShardIterator") < 2 {
-        tokio::task::yield_now().await;
-    }
-    let input = harness.fake.seen().into_iter().rfind(|request| request.starts_with("GetShardIterator"));
-    assert!(input.expect("sent").contains("AfterSequenceNumber(SequenceNumber"));
 }
 
 #[tokio::test(start_paused = true)]
@@ -321,7 +246,7 @@ async fn an_invalid_position_is_rejected_in_the_response_head() {
 #[tokio::test(start_paused = true)]
 async fn a_disconnect_cancels_the_read() {
     let harness = Harness::open();
-    Shard::of(&harness.fake);
+    Shard::of(&harness);
     let tasks = harness.server.api_tasks();
     let mut follower = follow(&harness).await;
     next(&mut follower).await;
@@ -334,7 +259,7 @@ async fn a_disconnect_cancels_the_read() {
 #[tokio::test(start_paused = true)]
 async fn a_follow_stream_ends_at_the_drain_and_at_its_deadline() {
     let harness = Harness::open();
-    Shard::of(&harness.fake);
+    Shard::of(&harness);
     let mut request = Request::new(from_latest());
     request.set_timeout(Duration::from_secs(40));
     let begun = harness.env.clock.monotonic();

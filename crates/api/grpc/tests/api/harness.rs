@@ -55,8 +55,12 @@ impl Harness {
 
     /// A server that accepts any credentials, with a memory budget of `bytes`.
     pub fn with_memory(bytes: usize) -> Harness {
+        Harness::with_http(|options| options.memory = MemoryBudget::new(bytes))
+    }
+
+    pub fn with_http(change: impl FnOnce(&mut HttpOptions)) -> Harness {
         let mut aws = HttpOptions::new(account(), Verification::FormOnly);
-        aws.memory = MemoryBudget::new(bytes);
+        change(&mut aws);
         let harness = Harness::starting(GrpcOptions::new(account(), Verification::FormOnly), aws);
         harness.backend.set(harness.fake.clone());
         harness

@@ -9,9 +9,10 @@ use anabranch_runtime::SLOW_AFTER;
 use futures::{FutureExt, StreamExt, stream};
 use http::uri::PathAndQuery;
 use std::sync::Mutex;
+use std::time::Duration;
 use tokio::sync::oneshot;
-use tonic::Request;
 use tonic::client::Grpc;
+use tonic::{Code, Request};
 use tonic_prost::ProstCodec;
 
 /// Takes all free memory as soon as a put reaches the backend.
@@ -86,4 +87,23 @@ async fn an_unread_response_does_not_hold_its_requests_memory() {
     // Call it as a stream, to receive only the response head.
     let _answer = client.server_streaming(Request::new(request), path, codec).await.expect("the head");
     assert_eq!(harness.memory.free_bytes(), free);
+}
+
+fn large_put() -> PutRecordsRequest {
+    PutRecordsRequest { stream: orders(), entries: vec![entry("k", &"x".repeat(10_000)); 50] }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_large_put_waits_for_memory_for_three_seconds_if_it_may_wait() {
+    for (waits_max, freed_after, expected) in
+        [(1, 2, (Ok(()), 2)), (1, 4, (Err(Code::Unavailable), 3)), (0, 2, (Err(Code::Unavailable), 0))]
+    {
+        let harness = Harness::with_http(|options| options.limits.waiting_bodies_max = waits_max);
+        let others = harness.memory.charge(harness.memory.free_bytes() - 500_000).expect("it is free");
+        let mut client = harness.records().await;
+        let put = async { (client.put_records(large_put()).await, harness.env.clock.monotonic()) };
+        let free = harness.env.sleep(Duration::from_secs(freed_after)).map(|()| drop(others));
+        let ((result, at), ()) = futures::join!(put, free);
+        assert_eq!((result.map(drop).map_err(|status| status.code()), at.since_start().as_secs()), expected);
+    }
 }

@@ -507,8 +507,7 @@ async fn a_stream_ends_after_30_seconds_without_any_memory() {
 
 /// A server on which as many streams wait for memory as may.
 fn without_waits() -> Harness {
-    let limits = GrpcLimits { produce_waits_max: 0, ..GrpcLimits::default() };
-    Harness::with(GrpcOptions { limits, ..GrpcOptions::new(account(), Verification::FormOnly) })
+    Harness::with_http(|options| options.limits.waiting_bodies_max = 0)
 }
 
 #[tokio::test(start_paused = true)]

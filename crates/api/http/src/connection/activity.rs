@@ -218,9 +218,9 @@ impl<T> TrackedIo<T> {
             state.is_blocked = result.is_pending();
             state.multiplexed
         };
-        let Poll::Ready(Ok(bytes)) = *result else { return };
+        let Poll::Ready(Ok(bytes)) = *result else { return self.outflow.connection_is_full() };
         self.activity.bytes_written(bytes);
-        self.outflow.wrote(bytes);
+        self.outflow.connection_wrote(bytes);
         if multiplexed.is_none() {
             self.malformed.inspect(&first[..bytes.min(first.len())]);
         }

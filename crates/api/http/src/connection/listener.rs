@@ -6,7 +6,7 @@ use crate::metrics;
 use crate::server::HttpServer;
 use crate::tls::{self, TlsIdentity};
 use anabranch_api::Origin;
-use anabranch_runtime::OnFailure;
+use anabranch_runtime::{OnFailure, send_promptly};
 use anabranch_telemetry::GaugeGuard;
 use futures::future::BoxFuture;
 use std::future::Future;
@@ -19,7 +19,6 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
-use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 /// The pause after a failed accept. The usual cause, too many open files, takes time to clear.
@@ -50,7 +49,7 @@ impl Listener for TcpListener {
 
     async fn accept(&mut self) -> io::Result<TcpStream> {
         let (stream, _) = TcpListener::accept(self).await?;
-        stream.set_nodelay(true)?;
+        send_promptly(&stream)?;
         Ok(stream)
     }
 
@@ -81,11 +80,10 @@ impl HttpServer {
                 }
             };
             let origin = Origin { address: L::client_address(&io), is_tls: tls.is_some() };
-            let close = CancellationToken::new();
-            let slot = self.slots.acquire(origin, close.clone());
+            let state = ConnectionState::default();
+            let slot = self.slots.acquire(origin, state.close.clone());
             let opened_during_drain = self.api_env.tasks.is_stopping();
-            let state =
-                ConnectionState { opened_during_drain, origin, close, slot: slot.0.clone(), ..Default::default() };
+            let state = ConnectionState { opened_during_drain, origin, slot: slot.0.clone(), ..state };
             let tasks = self.tasks_of(&state);
             tasks.spawn(
                 "aws_connection",

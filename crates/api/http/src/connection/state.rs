@@ -3,11 +3,11 @@
 use super::last_signer::LastSigner;
 use super::slots::Slot;
 use anabranch_api::{Origin, Principal};
-use anabranch_runtime::{Holder, MemoryBudget, Outflow, SendWindow};
+use anabranch_runtime::{Holder, MemoryBudget, Outflow};
 use tokio_util::sync::CancellationToken;
 
 /// Where a connection comes from and how to close it. Clones share the slot and the token.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub(crate) struct ConnectionState {
     /// Such a connection serves no API calls.
     pub(crate) opened_during_drain: bool,
@@ -16,8 +16,22 @@ pub(crate) struct ConnectionState {
     pub(crate) close: CancellationToken,
     pub(crate) slot: Slot,
     pub(crate) last_signer: LastSigner,
-    pub(crate) send_window: SendWindow,
+    /// That of the connection. An HTTP/2 request gets a clone of the state with its own.
     pub(crate) outflow: Outflow,
+}
+
+impl Default for ConnectionState {
+    fn default() -> Self {
+        let close = CancellationToken::new();
+        ConnectionState {
+            opened_during_drain: false,
+            origin: Origin::default(),
+            outflow: Outflow::of_connection(close.clone()),
+            close,
+            slot: Slot::default(),
+            last_signer: LastSigner::default(),
+        }
+    }
 }
 
 impl ConnectionState {
@@ -28,7 +42,7 @@ impl ConnectionState {
 
     /// `memory`, for `holder` and this connection's client.
     pub(crate) fn memory_of(&self, memory: &MemoryBudget, holder: Holder) -> MemoryBudget {
-        memory.of_client(holder, self.origin.address).through(self.outflow.clone())
+        memory.of_client(holder, self.origin.address)
     }
 
     /// Records a request of `caller`. The connection counts against its first caller.

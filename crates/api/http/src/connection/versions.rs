@@ -4,13 +4,14 @@
 //! other state, so it leaves hyper until its next request begins.
 
 use super::Requests;
+use super::calls::Calls;
 use super::late_streams::LateStreamFilter;
 use super::slots::Buffers;
 use crate::options::HttpOptions;
 use bytes::Bytes;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use std::future::poll_fn;
 use std::io::{self, Cursor};
 use std::pin::Pin;
@@ -99,7 +100,7 @@ async fn serve_http1(
         .header_read_timeout(None)
         .max_buf_size(READ_BUFFER_BYTES)
         .auto_date_header(false)
-        .serve_connection(io, service_fn(|request| requests.respond(request)));
+        .serve_connection(io, service_fn(|request| requests.respond(request, None)));
     tokio::select! {
         biased;
         () = shutdown.cancelled() => {}
@@ -117,9 +118,10 @@ async fn serve_http2(
     shutdown: &CancellationToken,
 ) -> hyper::Result<()> {
     requests.state.slot.set_buffers(Buffers::Http2);
-    let service = service_fn(|request| requests.respond(request));
+    let calls = Calls::new(requests.state.outflow.clone());
+    let service = service_fn(|request| requests.respond(request, Some(calls.begin())));
     let io = TokioIo::new(tokio::io::join(LateStreamFilter::new(rewound(io.clone(), unread), PREFACE.len()), io));
-    let mut connection = http2_builder(&requests.server.options).serve_connection(io, service);
+    let mut connection = http2_builder(&requests.server.options, calls.clone()).serve_connection(io, service);
     tokio::select! {
         biased;
         () = shutdown.cancelled() => {}
@@ -129,12 +131,10 @@ async fn serve_http2(
     (&mut connection).await
 }
 
-/// Each HTTP/2 stream runs as its own task, so that one cannot block the others. These tasks end with
-/// the connection, because closing it cancels their reads and writes.
-fn http2_builder(options: &HttpOptions) -> http2::Builder<TokioExecutor> {
+fn http2_builder(options: &HttpOptions, calls: Calls) -> http2::Builder<Calls> {
     let HttpOptions { limits, timeouts, .. } = options;
     let streams_max = limits.concurrent_streams_max as usize;
-    let mut builder = http2::Builder::new(TokioExecutor::new());
+    let mut builder = http2::Builder::new(calls);
     builder
         .timer(TokioTimer::new())
         .max_header_list_size(limits.header_bytes_max)

@@ -1,10 +1,10 @@
-//! Takes memory back from transfers that wait on their clients. The largest account yields first.
+//! Takes memory back from transfers that wait on their clients. The largest account yields first, and a reader that is
+//! moving yields last.
 
-use super::{MemoryBudget, RESERVE_DIVISOR};
-use crate::pool::{Accounts, Holding, PressureKind};
-use crate::progress::{BUFFER_DRAIN_MAX, TRANSFER_BYTES_PER_SECOND_MIN};
+use super::{Charge, MemoryBudget, Outflow};
+use crate::pool::{Accounts, Class, Holding, PressureKind};
 use anabranch_types::Holder;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -17,50 +17,21 @@ use tokio_util::sync::CancellationToken;
 /// The grace period before a client's memory can be reclaimed. The largest request or response takes about this long on
 /// a typical network.
 pub const SLOW_AFTER: Duration = Duration::from_secs(1);
-/// After this long, a transfer also yields to the reserve, which no request is waiting for.
+/// A transfer has stalled after this long. It then yields even if no request waits for its memory.
 pub(super) const STALLED_AFTER: Duration = Duration::from_secs(5);
-/// A request that has grown within this time is still arriving.
-pub(super) const GROWING_WITHIN: Duration = Duration::from_secs(5);
+/// The budget divided by this is the reserve, which stalled transfers leave to the others.
+const RESERVE_DIVISOR: usize = 8;
 /// An account's oldest requests that are still arriving are reclaimed last, up to the budget divided by this. Otherwise
 /// each of many slow uploads would be cancelled shortly before its end, by the retries of the others.
 const SPARED_DIVISOR: usize = 4;
-/// The oldest responses that are moving yield only to another account, up to the budget divided by this. Otherwise the
-/// readers of many shards on one slow link would cancel each other's responses, and none would arrive. The rest of
-/// their account stays evictable for its other readers.
-const MOVING_DIVISOR: usize = 2;
 
-/// Shows whether a connection's client is reading at the minimum rate. Clones share it.
-#[derive(Debug, Clone)]
-pub struct Outflow {
-    moving_until: Arc<Mutex<Instant>>,
-}
-
-impl Default for Outflow {
-    fn default() -> Self {
-        Outflow { moving_until: Arc::new(Mutex::new(Instant::now())) }
-    }
-}
-
-impl Outflow {
-    /// Credits the time that `bytes` take at that rate, because a socket accepts its bytes in bursts.
-    pub fn wrote(&self, bytes: usize) {
-        let now = Instant::now();
-        let earned = Duration::from_secs(bytes as u64) / TRANSFER_BYTES_PER_SECOND_MIN;
-        let mut moving_until = self.moving_until.lock();
-        *moving_until = (now.max(*moving_until) + earned).min(now + BUFFER_DRAIN_MAX);
-    }
-
-    fn is_moving(&self, now: Instant) -> bool {
-        now < *self.moving_until.lock()
-    }
-}
-
-/// The bytes of the oldest transfers that an eviction still skips.
-struct Spared {
-    /// Of requests that are still arriving.
-    growing: usize,
-    /// Of responses whose connections are moving.
-    moving: usize,
+/// How far a charge goes to get its memory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Urgency {
+    /// It evicts no reader that is moving.
+    Patient,
+    /// A put or a small read that can get no memory otherwise.
+    LastResort,
 }
 
 /// The transfers that wait on their clients. Those of one holder are in order of age.
@@ -73,7 +44,27 @@ pub(super) struct Transfer {
     cancel: CancellationToken,
     reader: Option<Arc<str>>,
     address: Option<IpAddr>,
+    /// Set for records that are on the way to their reader.
     outflow: Option<Outflow>,
+    is_large_read: bool,
+    /// Dropping such records ends no call.
+    is_read_ahead: bool,
+}
+
+impl Transfer {
+    fn is_moving(&self, now: Instant) -> bool {
+        self.outflow.as_ref().is_some_and(|outflow| outflow.is_moving(self.since, now))
+    }
+
+    /// Whether it is a request that is still arriving. Growth in the first moments shows nothing, because a stalled
+    /// request has that too.
+    fn is_growing(&self, now: Instant) -> bool {
+        self.size.lock().grown_at.is_some_and(|at| self.since + SLOW_AFTER <= at && now < at + STALLED_AFTER)
+    }
+
+    fn bytes(&self) -> usize {
+        self.size.lock().bytes
+    }
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -82,16 +73,37 @@ struct TransferSize {
     grown_at: Option<Instant>,
 }
 
+impl Charge {
+    pub(super) fn wait_for_reader(&self, cancel: CancellationToken, outflow: Option<Outflow>) -> ClientWait {
+        let transfer = self.budget.transfer(self.bytes(), cancel);
+        let is_read_ahead = outflow.is_none();
+        self.budget.register(Transfer { outflow, is_read_ahead, is_large_read: self.gate.is_some(), ..transfer })
+    }
+}
+
 impl MemoryBudget {
     /// Registers `bytes` of a charge as waiting on a client. While the guard lives, `cancel` is cancelled if the memory
     /// is needed elsewhere. The holder must then release it.
     pub fn wait_for_client(&self, bytes: usize, cancel: CancellationToken) -> ClientWait {
+        self.register(self.transfer(bytes, cancel))
+    }
+
+    fn transfer(&self, bytes: usize, cancel: CancellationToken) -> Transfer {
+        Transfer {
+            since: Instant::now(),
+            size: Arc::new(Mutex::new(TransferSize { bytes, grown_at: None })),
+            cancel,
+            reader: self.reader.clone(),
+            address: self.address,
+            outflow: None,
+            is_large_read: false,
+            is_read_ahead: false,
+        }
+    }
+
+    fn register(&self, transfer: Transfer) -> ClientWait {
         let position = self.shared.next_position.fetch_add(1, Ordering::Relaxed);
-        let size = Arc::new(Mutex::new(TransferSize { bytes, grown_at: None }));
-        let reader = self.reader.clone();
-        let address = self.address;
-        let outflow = self.outflow.clone();
-        let transfer = Transfer { since: Instant::now(), size: Arc::clone(&size), cancel, reader, address, outflow };
+        let size = Arc::clone(&transfer.size);
         self.shared.transfers.lock().insert((self.holder.clone(), position), transfer);
         ClientWait { budget: self.clone(), position, size }
     }
@@ -111,55 +123,103 @@ impl MemoryBudget {
         let mut by_user = BTreeMap::new();
         for transfer in own.take_while(|transfer| transfer.since + SLOW_AFTER <= now) {
             let Some(user) = &transfer.reader else { continue };
-            by_user.entry(user).or_insert((0, transfer.address)).0 += transfer.size.lock().bytes as u64;
+            by_user.entry(user).or_insert((0, transfer.address)).0 += transfer.bytes() as u64;
         }
         let (user, (amount, address)) = by_user.into_iter().max_by_key(|(_, (amount, _))| *amount)?;
         Some(Holding { holder: Holder::User(Arc::clone(user)), amount, address })
     }
 
-    /// Evicts stalled transfers until an eighth of the budget will be free. Call it about once a second.
+    /// Evicts stalled transfers that keep others short of memory. Call it about once a second.
     ///
     /// A short page fails no charge, so a few frozen readers would otherwise keep everyone's pages short.
     pub fn restore_reserve(&self) {
+        self.make_room_for_large_reads(self.shared.lacking.swap(0, Ordering::Relaxed));
+
+        // A body whose signature is not verified yet may evict no reader by itself.
+        let has_rejected = self.shared.has_rejected.swap(false, Ordering::Relaxed);
         let reserve = self.shared.pool.capacity() / RESERVE_DIVISOR;
         if self.free_bytes() >= reserve {
             return;
         }
         let mut eviction = Eviction::begin(self, STALLED_AFTER);
-        // One quota for all accounts, so that slow readers of many streams cannot keep the reserve.
-        let mut spared = Spared { growing: usize::MAX, moving: self.shared.pool.capacity() / MOVING_DIVISOR };
-        for holder in eviction.largest_first(0) {
-            // What unverified bodies hold is no reason to evict verified work.
-            let excused = |accounts: &Accounts| if holder.is_claimed() { 0 } else { accounts.claimed() };
-            eviction.evict(&holder, &mut spared, |accounts| accounts.free() + excused(accounts) >= reserve);
+        let now = eviction.now;
+        for spares_moving in [true, !has_rejected] {
+            for holder in eviction.largest_first(0) {
+                // What unverified bodies hold is no reason to evict verified work.
+                let excused = |accounts: &Accounts| if holder.is_claimed() { 0 } else { accounts.claimed() };
+                let is_spared = |one: &Transfer| one.is_growing(now) || (spares_moving && one.is_moving(now));
+                eviction.choose(&holder, is_spared, |accounts| accounts.free() + excused(accounts) >= reserve);
+            }
+            eviction.carry_out();
         }
     }
 
-    /// Evicts until a charge of `own` bytes can grow by `more`. Returns whether that was possible.
+    /// Readers that have stopped keep half of what a read of `cost` leaves of the large reads.
+    fn make_room_for_large_reads(&self, cost: usize) {
+        if cost == 0 {
+            return;
+        }
+        let mut eviction = Eviction::begin(self, STALLED_AFTER);
+        let now = eviction.now;
+        let has_stopped = |one: &Transfer| one.is_large_read && one.since + STALLED_AFTER <= now && !one.is_moving(now);
+        let stopped: usize = eviction.transfers.values().filter(|one| has_stopped(one)).map(Transfer::bytes).sum();
+        let kept = self.shared.large_reads.capacity().saturating_sub(cost) / 2;
+
+        let enough = eviction.accounts.free() + stopped.saturating_sub(kept);
+        for holder in eviction.largest_first(0) {
+            eviction.choose(&holder, |one| !has_stopped(one), |accounts| accounts.free() >= enough);
+        }
+        eviction.carry_out();
+    }
+
+    /// Evicts until a charge of `own` bytes can grow to `bytes`. Returns whether that was possible.
     ///
     /// A holder evicts no account that is smaller than its other charges, so one at its limit evicts only itself.
-    pub(super) fn reclaim(&self, own: usize, more: usize) -> bool {
+    pub(super) fn reclaim(&self, class: Class, own: usize, bytes: usize, urgency: Urgency) -> bool {
         let holder = &self.holder;
-        let is_enough = |accounts: &Accounts| accounts.allows(holder, own, more);
-        let capacity = self.shared.pool.capacity();
-
+        let is_enough = |accounts: &Accounts| accounts.allows(holder, class, own, bytes - own);
         let mut eviction = Eviction::begin(self, SLOW_AFTER);
+        let now = eviction.now;
         let held_min = if *holder == Holder::Node { 0 } else { eviction.accounts.held_by(holder).saturating_sub(own) };
-        let victims = eviction.largest_first(held_min);
-        for victim in victims.iter().filter(|victim| victim.is_claimed() || !holder.is_claimed()) {
-            let moving = if victim == holder { capacity / MOVING_DIVISOR } else { 0 };
-            eviction.evict(victim, &mut Spared { growing: capacity / SPARED_DIVISOR, moving }, is_enough);
-            eviction.evict(victim, &mut Spared { growing: 0, moving }, is_enough);
+        let mut victims = eviction.largest_first(held_min);
+        victims.retain(|victim| victim.is_claimed() || !holder.is_claimed());
+
+        for victim in &victims {
+            // Under overload, uploads take over a second. The queue behind them must not make them fail halfway.
+            eviction.age_min = if class == Class::Bulk && victim == holder { STALLED_AFTER } else { SLOW_AFTER };
+            for mut quota in [self.shared.pool.capacity() / SPARED_DIVISOR, 0] {
+                let is_spared = |one: &Transfer| {
+                    let rest = quota.checked_sub(one.bytes()).filter(|_| one.is_growing(now));
+                    quota = rest.unwrap_or(quota);
+                    rest.is_some() || one.is_moving(now)
+                };
+                eviction.choose(victim, is_spared, is_enough);
+                eviction.carry_out();
+            }
         }
-        is_enough(&eviction.accounts)
+
+        eviction.age_min = SLOW_AFTER;
+        if urgency == Urgency::LastResort {
+            for victim in victims.iter().filter(|victim| *victim != holder) {
+                eviction.choose(victim, |_| false, is_enough);
+            }
+        }
+        // A moving reader is evicted only if that helps.
+        let is_enough = is_enough(&eviction.accounts);
+        if is_enough {
+            eviction.carry_out();
+        }
+        is_enough
     }
 }
 
 /// One round of evictions.
 struct Eviction<'a> {
     budget: &'a MemoryBudget,
-    /// The accounts as they will be once the evicted transfers have released their memory.
+    transfers: MutexGuard<'a, Transfers>,
+    /// The accounts as they will be once the chosen transfers have released their memory.
     accounts: Accounts,
+    chosen: Vec<(Holder, u64)>,
     /// Younger transfers stay.
     age_min: Duration,
     now: Instant,
@@ -167,7 +227,9 @@ struct Eviction<'a> {
 
 impl<'a> Eviction<'a> {
     fn begin(budget: &'a MemoryBudget, age_min: Duration) -> Self {
-        Eviction { budget, accounts: budget.shared.pool.inspect(Accounts::clone), age_min, now: Instant::now() }
+        let transfers = budget.shared.transfers.lock();
+        let accounts = budget.shared.pool.inspect(Accounts::clone);
+        Eviction { budget, transfers, accounts, chosen: Vec::new(), age_min, now: Instant::now() }
     }
 
     /// The holders that have at least `held_min`.
@@ -177,39 +239,31 @@ impl<'a> Eviction<'a> {
         holdings.into_iter().map(|holding| holding.holder).collect()
     }
 
-    /// Cancels the oldest transfers of `holder` until it `is_enough`.
-    fn evict(&mut self, holder: &Holder, spared: &mut Spared, is_enough: impl Fn(&Accounts) -> bool) {
-        let shared = &self.budget.shared;
-        let mut transfers = shared.transfers.lock();
-        // The other accounts also hold requests, about which a connection's writes say nothing.
-        let is_read = matches!(holder, Holder::Stream(_) | Holder::Consumer(..));
-        let mut evicted = Vec::new();
-        for (key, transfer) in transfers.range((holder.clone(), 0)..=(holder.clone(), u64::MAX)) {
+    /// Chooses the oldest transfers of `holder` until it `is_enough`.
+    fn choose(
+        &mut self,
+        holder: &Holder,
+        mut is_spared: impl FnMut(&Transfer) -> bool,
+        is_enough: impl Fn(&Accounts) -> bool,
+    ) {
+        for (key, transfer) in self.transfers.range((holder.clone(), 0)..=(holder.clone(), u64::MAX)) {
             if self.now < transfer.since + self.age_min || is_enough(&self.accounts) {
                 break;
             }
-            let TransferSize { bytes, grown_at } = *transfer.size.lock();
-            // Growth in the first moments shows nothing, because a stalled request has that too.
-            let is_growing =
-                grown_at.is_some_and(|at| transfer.since + SLOW_AFTER <= at && self.now < at + GROWING_WITHIN);
-            if is_growing && bytes <= spared.growing {
-                spared.growing -= bytes;
-                continue;
+            if !is_spared(transfer) {
+                self.chosen.push(key.clone());
+                // The size of a transfer may be an estimate.
+                self.accounts.remove(holder, transfer.bytes().min(self.accounts.held_by(holder)));
             }
-            let is_moving = is_read && transfer.outflow.as_ref().is_some_and(|outflow| outflow.is_moving(self.now));
-            if is_moving && bytes <= spared.moving {
-                spared.moving -= bytes;
-                continue;
-            }
-
-            shared.pool.note(PressureKind::Evicted);
-            transfer.cancel.cancel();
-            evicted.push(key.clone());
-            // The size of a transfer may be an estimate.
-            self.accounts.remove(holder, bytes.min(self.accounts.held_by(holder)));
         }
-        for key in evicted {
-            transfers.remove(&key);
+    }
+
+    fn carry_out(&mut self) {
+        for transfer in self.chosen.drain(..).filter_map(|key| self.transfers.remove(&key)) {
+            if !transfer.is_read_ahead {
+                self.budget.shared.pool.note(PressureKind::Evicted);
+            }
+            transfer.cancel.cancel();
         }
     }
 }

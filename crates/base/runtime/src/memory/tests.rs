@@ -1,14 +1,9 @@
-use super::eviction::{GROWING_WITHIN, STALLED_AFTER};
+use super::eviction::STALLED_AFTER;
 use super::*;
 use anabranch_types::StreamUid;
 use futures::FutureExt;
-use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
+use std::time::Duration;
 use tokio::time::Instant;
-
-const MIB: usize = 1 << 20;
-/// The request memory of a node with the default budget.
-const DEFAULT_BYTES: usize = 96 * MIB;
 
 fn stream(budget: &MemoryBudget, uid: u64) -> MemoryBudget {
     budget.of(Holder::Stream(StreamUid(uid)))
@@ -16,15 +11,6 @@ fn stream(budget: &MemoryBudget, uid: u64) -> MemoryBudget {
 
 fn claimed(budget: &MemoryBudget, user: &str) -> MemoryBudget {
     budget.of(Holder::Claimed(user.into()))
-}
-
-/// Reads up to 10 MiB in chunks of 64 KiB. Returns the page's charge and size.
-fn page(budget: &MemoryBudget) -> (Charge, usize) {
-    let (mut charge, mut bytes) = (budget.open(), 0);
-    while bytes < 10 * MIB && charge.grow_response(64 << 10, bytes).is_ok() {
-        bytes += 64 << 10;
-    }
-    (charge, bytes)
 }
 
 /// A charge that waits on its client.
@@ -89,10 +75,8 @@ fn an_oversized_charge_is_rejected() {
 #[test]
 fn bytes_are_charged_until_the_last_part_of_them_is_dropped() {
     let budget = MemoryBudget::new(14);
-    let mut charge = budget.open();
-    charge.grow_response(8, 0).expect("it fits");
-    let copy = charge.hold(Bytes::from_static(b"12345678"));
-    assert_eq!(budget.open().grow_response(2, 0), Err(BudgetExhausted));
+    let copy = budget.charge(12).expect("it fits").hold(Bytes::from_static(b"12345678"));
+    assert_eq!(budget.charge(3).err(), Some(BudgetExhausted));
     let part = copy.slice(2..4);
     drop(copy);
     assert_eq!((budget.free_bytes(), &part[..]), (2, &b"34"[..]));
@@ -102,82 +86,6 @@ fn bytes_are_charged_until_the_last_part_of_them_is_dropped() {
     charge.grow_to(6).expect("it fits");
     drop(charge.hold(Bytes::new()));
     assert_eq!(budget.free_bytes(), 14, "empty bytes hold no charge");
-}
-
-#[test]
-fn concurrent_pages_get_shorter_and_none_is_rejected() {
-    let budget = stream(&MemoryBudget::new(DEFAULT_BYTES), 1);
-    let pages = Vec::from_iter((0..64).map(|_| page(&budget)));
-    assert_eq!((pages[0].1, pages[63].1), (10 * MIB, 64 << 10));
-    assert_eq!(budget.usage().rejected, 0);
-}
-
-#[test]
-fn the_largest_page_and_body_fit_the_smallest_budget() {
-    let budget = MemoryBudget::new(41 * MIB);
-    assert_eq!(page(&stream(&budget, 1)).1, 10 * MIB);
-    let mut body = claimed(&budget, "alice").open();
-    assert!((1..=40).all(|mib| body.grow_to(mib * MIB).is_ok()));
-}
-
-#[test]
-fn a_quiet_stream_gets_full_pages_during_twenty_replays() {
-    let budget = MemoryBudget::new(DEFAULT_BYTES);
-    let mut replays = Vec::from_iter((0..100).map(|nth| page(&stream(&budget, nth % 20))));
-    for nth in (0..100).cycle().take(500) {
-        replays[nth].0.shrink_to(0);
-        replays[nth] = page(&stream(&budget, nth as u64 % 20));
-    }
-    assert!(page(&stream(&budget, 99)).1 >= 2 * MIB);
-}
-
-#[test]
-fn only_a_page_below_a_shards_limit_counts_as_shortened() {
-    let pressure = Pressure::default();
-    let budget = stream(&MemoryBudget::reporting(DEFAULT_BYTES, pressure.clone()), 1);
-    let pages = Vec::from_iter((0..20).map(|_| page(&budget)));
-    let below = |limit| pages.iter().filter(|(_, bytes)| *bytes < limit).count() as u64;
-    assert!(0 < below(2 * MIB) && below(2 * MIB) < below(10 * MIB));
-    assert_eq!(pressure.count(PressureKind::Shortened), below(2 * MIB));
-}
-
-#[test]
-fn five_hundred_batches_fit_their_account_and_do_not_shrink_those_of_another() {
-    let budget = MemoryBudget::new(DEFAULT_BYTES);
-    let (slow, quiet) = (stream(&budget, 1), stream(&budget, 2));
-    let batch = || slow.charge(response_cost(slow.batch_bytes(512 << 10) as usize)).expect("it fits");
-    let batches = Vec::from_iter((0..500).map(|_| batch()));
-    assert_eq!(batches[0].bytes(), response_cost(512 << 10));
-    assert_eq!((slow.is_short(), quiet.is_short(), quiet.batch_bytes(512 << 10)), (true, false, 512 << 10));
-}
-
-#[test]
-fn two_batches_of_each_reader_fit_although_the_first_readers_were_alone() {
-    let consumer = stream(&MemoryBudget::new(DEFAULT_BYTES), 1);
-    let batch = |readers| {
-        let bytes = consumer.batch_bytes(512 << 10).min(consumer.backlog_batch_bytes(readers));
-        consumer.charge(bytes as usize / 3 * 4).expect("it fits as base64")
-    };
-    let batches = Vec::from_iter((1..=500).flat_map(|readers| [batch(readers), batch(readers)]));
-    assert_eq!(batches[0].bytes(), (512 << 10) / 3 * 4, "a lone reader gets whole batches");
-}
-
-#[test]
-fn an_expected_response_charges_nothing_and_shrinks_only_those_of_its_holder() {
-    let budget = MemoryBudget::new(DEFAULT_BYTES);
-    let expect = |uid| stream(&budget, uid).expect_response(10 * MIB, 64 << 10);
-    let bytes = |uid| expect(uid).map(|response| response.bytes());
-    let silent = Vec::from_iter((0..100).map(|_| expect(1).expect("none of them is charged")));
-    assert_eq!((silent[0].bytes(), silent[99].bytes()), (10 * MIB, 512 << 10));
-    assert_eq!((budget.free_bytes(), bytes(2)), (DEFAULT_BYTES, Ok(10 * MIB)));
-    drop(silent);
-    assert_eq!(bytes(1), Ok(10 * MIB));
-
-    let _others = budget.charge(DEFAULT_BYTES - 100_000).expect("it fits");
-    assert_eq!(bytes(1), Ok(64 << 10), "the minimum");
-    let _all = budget.charge(100_000).expect("it fits");
-    assert_eq!(bytes(1), Err(BudgetExhausted));
-    assert!(budget.shared.expected.lock().is_empty());
 }
 
 #[tokio::test(start_paused = true)]
@@ -211,44 +119,6 @@ async fn unverified_bodies_never_evict_verified_work() {
     assert!(claimed(&budget, "bob").charge(400).is_err());
     budget.restore_reserve();
     assert_eq!((Stalled::evicted(&unverified), Stalled::evicted(&verified)), (3, 0));
-}
-
-#[tokio::test(start_paused = true)]
-async fn frozen_readers_of_many_streams_yield_the_reserve_without_a_failed_charge() {
-    let budget = MemoryBudget::new(DEFAULT_BYTES);
-    let mut frozen = Vec::from_iter((0..200).map(|uid| Stalled::new(page(&stream(&budget, uid)).0)));
-    assert!(page(&stream(&budget, 999)).1 < MIB);
-    tokio::time::advance(STALLED_AFTER - Duration::from_millis(1)).await;
-    budget.restore_reserve();
-    assert_eq!(Stalled::evicted(&frozen), 0);
-
-    tokio::time::advance(Duration::from_millis(1)).await;
-    budget.restore_reserve();
-    assert_eq!(Stalled::evicted(&frozen), 1, "the largest one is enough");
-    frozen.retain(|transfer| !transfer.cancel.is_cancelled());
-    assert!(page(&stream(&budget, 999)).1 >= 2 * MIB);
-}
-
-proptest! {
-    #![proptest_config(ProptestConfig { cases: 64, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
-    #[test]
-    fn whatever_one_holder_does_another_stream_gets_a_full_page_and_a_body(
-        is_claimed: bool,
-        steps in prop::collection::vec((0..24_usize, prop::option::of(0..8 * MIB)), 0..60),
-    ) {
-        let budget = MemoryBudget::new(DEFAULT_BYTES);
-        let noisy = if is_claimed { claimed(&budget, "noisy") } else { stream(&budget, 1) };
-        let mut charges = Vec::from_iter((0..24).map(|_| noisy.open()));
-        for (nth, body_bytes) in steps {
-            charges[nth].shrink_to(0);
-            charges[nth] = body_bytes.and_then(|bytes| noisy.charge(bytes).ok()).unwrap_or_else(|| page(&noisy).0);
-            let charged: usize = charges.iter().map(Charge::bytes).sum();
-            prop_assert_eq!(budget.shared.pool.held_by(&noisy.holder), charged);
-            prop_assert!(page(&stream(&budget, 2)).1 >= 3 * MIB);
-            prop_assert!(claimed(&budget, "quiet").charge(16 * MIB).is_ok());
-        }
-    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -313,12 +183,12 @@ async fn the_wait_for_reclaimed_bytes_times_out() {
     let mut charge = budget.open();
     let began = Instant::now();
     assert_eq!(charge.grow_to_reclaiming(1).await, Err(BudgetExhausted));
-    assert_eq!(began.elapsed(), RECLAIM_TIMEOUT);
+    assert_eq!(began.elapsed(), SLOW_AFTER);
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_oldest_growing_requests_are_reclaimed_last() {
-    for (pause, expected) in [(Duration::ZERO, [1, 2, 0]), (GROWING_WITHIN, [0, 1, 2])] {
+    for (pause, expected) in [(Duration::ZERO, [1, 2, 0]), (STALLED_AFTER, [0, 1, 2])] {
         let budget = MemoryBudget::new(100);
         let _all = budget.charge(100).expect("it fits");
         let clients = [(); 3].map(|()| CancellationToken::new());
@@ -333,53 +203,25 @@ async fn the_oldest_growing_requests_are_reclaimed_last() {
     }
 }
 
-/// Fills a stream's account with responses of one MiB, each on a connection of its own.
-fn responses(account: &MemoryBudget) -> (Vec<Stalled>, Vec<Outflow>) {
-    let respond = || {
-        let outflow = Outflow::default();
-        let charge = account.clone().through(outflow.clone()).charge(MIB).ok()?;
-        Some((Stalled::new(charge), outflow))
-    };
-    std::iter::from_fn(respond).unzip()
+#[tokio::test(start_paused = true)]
+async fn a_queue_of_large_requests_leaves_room_for_the_small_ones_of_its_user() {
+    let user = MemoryBudget::new(96 << 20).of(Holder::User("alice".into()));
+    let mut admissions = Vec::from_iter((0..100).map(|_| Box::pin(user.admit(2 << 20, None))));
+    let admitted = Vec::from_iter(admissions.iter_mut().map_while(|admission| admission.now_or_never()));
+    assert_eq!(admitted.len(), 32);
+    let small = Vec::from_iter(std::iter::from_fn(|| user.charge(100_000).ok()));
+    assert!(small.len() >= 80, "{}", small.len());
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_reads_of_an_account_spare_its_oldest_moving_responses_and_evict_the_rest() {
-    let account = stream(&MemoryBudget::new(DEFAULT_BYTES), 1);
-    let (responses, outflows) = responses(&account);
-    tokio::time::advance(SLOW_AFTER).await;
-    // The first client is frozen.
-    outflows[1..].iter().for_each(|outflow| outflow.wrote(64 << 10));
-
-    assert!(account.charge(70 * MIB).is_err());
-    assert_eq!(Stalled::evicted(&responses[..1]), 1);
-    assert_eq!(Stalled::evicted(&responses[1..49]), 0);
-    assert_eq!(Stalled::evicted(&responses[49..]), responses.len() - 49);
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_response_below_the_minimum_rate_is_not_spared_and_none_is_spared_by_another_account() {
-    for (bytes_per_second, reader, is_spared) in [(16 << 10, 1, true), (8 << 10, 1, false), (MIB, 2, false)] {
-        let budget = MemoryBudget::new(DEFAULT_BYTES);
-        let (responses, outflows) = responses(&stream(&budget, 1));
-        for _ in 0..10 {
-            outflows.iter().for_each(|outflow| outflow.wrote(bytes_per_second));
-            tokio::time::advance(Duration::from_millis(999)).await;
-        }
-        assert!(stream(&budget, reader).charge(30 * MIB).is_err());
-        assert_eq!(Stalled::evicted(&responses[..1]) == 0, is_spared, "{bytes_per_second} bytes per second");
+async fn claims_take_turns_but_reserve_nothing_and_are_never_rejected() {
+    let budget = MemoryBudget::new(96 << 20);
+    let begun = Instant::now();
+    let mut claims = Vec::new();
+    for seconds in [0, 3, 6] {
+        claims.push(claimed(&budget, "alice").admit(40 << 20, None).await.expect("it is only delayed"));
+        assert_eq!((begun.elapsed().as_secs(), budget.free_bytes()), (seconds, 96 << 20));
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_reserve_spares_moving_responses_up_to_half_of_the_budget_for_all_accounts() {
-    let budget = MemoryBudget::new(DEFAULT_BYTES);
-    let (first, first_outflows) = responses(&stream(&budget, 1));
-    let (second, second_outflows) = responses(&stream(&budget, 2));
-    tokio::time::advance(STALLED_AFTER).await;
-    first_outflows.iter().chain(&second_outflows).for_each(|outflow| outflow.wrote(64 << 10));
-
-    budget.restore_reserve();
-    assert_eq!((Stalled::evicted(&first[..48]), Stalled::evicted(&second)), (0, 0));
-    assert_eq!(budget.free_bytes() + Stalled::evicted(&first) * MIB, DEFAULT_BYTES / 8);
+    let elsewhere = budget.of_client(Holder::Claimed("alice".into()), Some([192, 0, 2, 7].into()));
+    assert!(elsewhere.admit(2 << 20, None).now_or_never().is_some());
 }

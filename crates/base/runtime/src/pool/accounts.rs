@@ -7,14 +7,37 @@ use std::net::IpAddr;
 /// A holder may have this many times what remains free.
 pub(super) const HELD_PER_FREE: usize = 3;
 
-/// The rule, for a pool that keeps its own books: whether a holder that has `held` may take a share that leaves `free`.
-pub fn leaves_room(held: usize, free: usize) -> bool {
-    held <= free.saturating_mul(HELD_PER_FREE)
+/// Which form of the rule a share grows by. Small shares are served first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Class {
+    Small,
+    /// Its holder may have only twice what remains free, so a queue of these leaves room for the holder's small shares.
+    /// They are served strictly in order, so smaller ones cannot keep a large one waiting.
+    Bulk,
 }
 
-/// How much a holder that has `held` can add in small shares.
-pub(crate) fn room(held: usize, free: usize) -> usize {
-    free.saturating_mul(HELD_PER_FREE).saturating_sub(held) / (HELD_PER_FREE + 1)
+impl Class {
+    fn held_per_free(self) -> usize {
+        if self == Class::Bulk { HELD_PER_FREE - 1 } else { HELD_PER_FREE }
+    }
+
+    fn leaves_room(self, held: usize, free: usize) -> bool {
+        held <= free.saturating_mul(self.held_per_free())
+    }
+
+    /// How much a holder that has `held` can add, a little at a time.
+    pub fn room(self, held: usize, free: usize) -> usize {
+        free.saturating_mul(self.held_per_free()).saturating_sub(held) / (self.held_per_free() + 1)
+    }
+}
+
+/// The rule, for a pool that keeps its own books: whether a holder that has `held` may take a share that leaves `free`.
+pub fn leaves_room(held: usize, free: usize) -> bool {
+    Class::Small.leaves_room(held, free)
+}
+
+fn room(held: usize, free: usize) -> usize {
+    Class::Small.room(held, free)
 }
 
 /// What one holder has of a pool.
@@ -68,7 +91,7 @@ impl Accounts {
     }
 
     /// Whether a share of `holder` that has `own` may grow by `more`.
-    pub fn allows(&self, holder: &Holder, own: usize, more: usize) -> bool {
+    pub fn allows(&self, holder: &Holder, class: Class, own: usize, more: usize) -> bool {
         let Some(free) = self.free.checked_sub(more) else { return false };
         let others = || self.held_by(holder).saturating_sub(own);
         match holder {
@@ -78,7 +101,7 @@ impl Accounts {
                 let claimed = self.claimed.saturating_sub(own);
                 leaves_room(claimed, free) && leaves_room(others(), room(claimed, free))
             }
-            _ => leaves_room(others(), free),
+            _ => class.leaves_room(others(), free),
         }
     }
 

@@ -251,7 +251,7 @@ impl BackupService {
             numbering: anabranch_api::Numbering::None,
             spans: std::collections::BTreeMap::new(),
             stream_uid: None,
-            send_window: None,
+            outflow: None,
         };
         match self.gateway.import_coordination(&context, command).await {
             Ok(Reply::NotImported(reason)) => Err(rejected(format!("cannot restore tables and groups: {reason}"))),

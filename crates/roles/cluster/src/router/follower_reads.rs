@@ -8,7 +8,7 @@ use crate::metrics;
 use crate::roles::feed::{FeedPage, FeedPoll, FeedReply, MemberId};
 use crate::roles::referral::{GrantedRead, LeaderRead, ReadOutline, Referral, trusts_zone_replica};
 use crate::roles::storage::{Attempt, ReadReply, ReadRequest, StorageNode};
-use anabranch_runtime::{Env, OnFailure};
+use anabranch_runtime::{BudgetExhausted, Env, Grant, OnFailure};
 use anabranch_types::{Chunks, GroupId, Monotonic, NodeId};
 use futures::future::join_all;
 use parking_lot::Mutex;
@@ -103,6 +103,7 @@ impl FollowerReads {
         };
         match reply {
             Some(reply) => Ok(reply),
+            None if has_outgrown_grant() => Err(BudgetExhausted.into()),
             None => leader.read(request).await,
         }
     }
@@ -167,6 +168,7 @@ impl FollowerReads {
         let found = if self.is_avoided(read.request.group) { None } else { self.fetch(follower, read).await };
         match found.and_then(|found| outline.fill(found.records)) {
             Some(reply) => Some(reply),
+            None if has_outgrown_grant() => None,
             // A new read would be charged again.
             None => outline.fill(leader.read_granted(read).await.ok()?.records),
         }
@@ -206,6 +208,7 @@ impl FollowerReads {
         let begun = self.env.clock.monotonic();
         let error = match timeout(within, follower.role().read_granted(read)).await {
             Ok(Ok(reply)) => return Some(reply),
+            Ok(Err(_)) if has_outgrown_grant() => return None,
             Ok(Err(error)) => error,
             Err(_) => NodeError::Unknown { reason: format!("no response within {within:?}") },
         };
@@ -244,6 +247,11 @@ impl FollowerReads {
             }
         });
     }
+}
+
+/// Whether the next record is too large for the memory of this read. That is no fault of the follower.
+fn has_outgrown_grant() -> bool {
+    Grant::current().is_some_and(|grant| grant.missed_bytes().is_some())
 }
 
 /// Adds the records that the follower has not applied yet. If the leader cannot, the next read starts with them.

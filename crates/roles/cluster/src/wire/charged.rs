@@ -2,8 +2,7 @@
 //! node's own clients, and calls from other nodes come on top.
 
 use crate::wire::rejection::{RejectedField, Rejection};
-use anabranch_runtime::{BudgetExhausted, Charge, MemoryBudget, response_cost};
-use anabranch_types::Chunks;
+use anabranch_runtime::{BudgetExhausted, Charge, Grant, MemoryBudget};
 use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 use parking_lot::Mutex;
@@ -21,11 +20,15 @@ type BoxError = Box<dyn Error + Send + Sync>;
 
 /// The memory charge of one message. Clones share it, and the last one releases it.
 #[derive(Debug, Clone)]
-pub(super) struct MessageCharge(Arc<Mutex<Charge>>);
+pub(super) enum MessageCharge {
+    Own(Arc<Mutex<Charge>>),
+    /// The reply to a read.
+    Granted(Grant),
+}
 
 impl MessageCharge {
     pub fn new(charge: Charge) -> Self {
-        MessageCharge(Arc::new(Mutex::new(charge)))
+        MessageCharge::Own(Arc::new(Mutex::new(charge)))
     }
 
     /// Wraps `part` so that it keeps the whole message's charge alive.
@@ -33,19 +36,18 @@ impl MessageCharge {
         if part.is_empty() { part } else { Bytes::from_owner(Part { part, _charge: self.clone() }) }
     }
 
-    /// Grows to the expanded size of `records`, which then keep the charge alive.
-    pub fn hold_records(&self, records: &mut Chunks) -> Result<(), BudgetExhausted> {
-        self.0.lock().grow_to(response_cost(records.plain_bytes()))?;
-        records.hold_with(|| self.clone());
-        Ok(())
-    }
-
     pub fn grow_to(&self, bytes: usize) -> Result<(), Rejection> {
-        self.0.lock().grow_to(bytes.next_multiple_of(CHARGE_STEP_BYTES)).map_err(exhausted)
+        let grown = match self {
+            MessageCharge::Own(charge) => charge.lock().grow_to(bytes.next_multiple_of(CHARGE_STEP_BYTES)),
+            MessageCharge::Granted(grant) => grant.cover(bytes),
+        };
+        grown.map_err(exhausted)
     }
 
     fn shrink_to(&self, bytes: usize) {
-        self.0.lock().shrink_to(bytes.next_multiple_of(CHARGE_STEP_BYTES));
+        if let MessageCharge::Own(charge) = self {
+            charge.lock().shrink_to(bytes.next_multiple_of(CHARGE_STEP_BYTES));
+        }
     }
 }
 
@@ -182,20 +184,6 @@ mod tests {
         assert_eq!(memory.free_bytes(), 16 << 10);
         drop(part);
         assert_eq!(memory.free_bytes(), 64 << 10);
-    }
-
-    #[test]
-    fn compressed_records_are_charged_at_their_expanded_size() {
-        use anabranch_types::{CheckedChunk, ChunksBuilder, CompressedRecords, Counter, RecordMark, Timestamp};
-        let mut bytes = Vec::new();
-        assert!(CompressedRecords::write(20_000, &[0; 40_000], &mut bytes));
-        let first = RecordMark { counter: Counter::ZERO, arrival: Timestamp::EPOCH };
-        let mut builder = ChunksBuilder::default();
-        builder.push(&CheckedChunk::compressed(first, 20_000, &bytes).expect("well formed"));
-        let mut records = builder.finish();
-        let memory = MemoryBudget::new(100_000);
-        MessageCharge::new(memory.open()).hold_records(&mut records).expect("they fit once");
-        assert_eq!(MessageCharge::new(memory.open()).hold_records(&mut records), Err(BudgetExhausted));
     }
 
     #[tokio::test]

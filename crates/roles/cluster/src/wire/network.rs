@@ -1,5 +1,6 @@
 //! The injected network between nodes (D12): TCP, or a simulation.
 
+use anabranch_runtime::send_promptly;
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
 use std::fmt;
@@ -8,10 +9,6 @@ use std::io;
 use std::net::SocketAddr;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream, lookup_host};
-
-/// The bytes that may wait in a socket. The kernel's default is megabytes, behind which small messages would queue.
-#[cfg(target_os = "linux")]
-const UNSENT_BYTES_MAX: u32 = 128 << 10;
 
 /// Both directions of a connection.
 pub trait PeerStream: AsyncRead + AsyncWrite + Unpin + Send + 'static {}
@@ -98,7 +95,7 @@ impl PeerNetwork for TcpNetwork {
     fn connect(&self, to: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn PeerStream>>> {
         async move {
             let stream = TcpStream::connect(to).await?;
-            configure(&stream)?;
+            send_promptly(&stream)?;
             Ok(Box::new(stream) as Box<dyn PeerStream>)
         }
         .boxed()
@@ -110,21 +107,12 @@ impl PeerNetwork for TcpNetwork {
     }
 }
 
-fn configure(stream: &TcpStream) -> io::Result<()> {
-    // Some sandboxes lack this option, and only latency depends on it.
-    #[cfg(target_os = "linux")]
-    if let Err(error) = socket2::SockRef::from(stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX) {
-        tracing::debug!(%error, "cannot limit the unsent bytes of a socket");
-    }
-    stream.set_nodelay(true)
-}
-
 impl PeerListener for TcpListener {
     type Stream = TcpStream;
 
     async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
         let (stream, origin) = TcpListener::accept(self).await?;
-        configure(&stream)?;
+        send_promptly(&stream)?;
         Ok((stream, origin))
     }
 }

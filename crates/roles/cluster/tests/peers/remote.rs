@@ -272,7 +272,7 @@ async fn long_polls_that_fill_a_connection_do_not_block_puts() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn pending_reads_take_no_memory_from_puts() {
+async fn unanswered_reads_return_their_memory() {
     const READS: usize = 20;
     const MEMORY_BYTES: usize = 64 << 20;
     let (arrived, mut arrivals) = mpsc::channel(READS);
@@ -288,7 +288,8 @@ async fn pending_reads_take_no_memory_from_puts() {
     for _ in &calls {
         soon("a read to arrive", arrivals.recv()).await.unwrap();
     }
-    assert_eq!(memory.free_bytes(), MEMORY_BYTES);
+    soon("the reserved pages to return", memory.charge_when_free(MEMORY_BYTES)).await.unwrap();
+    assert!(!calls.iter().any(tokio::task::JoinHandle::is_finished));
     calls.iter().for_each(tokio::task::JoinHandle::abort);
     caller.stop().await;
     callee.stop().await;

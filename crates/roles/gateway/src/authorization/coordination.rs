@@ -1,6 +1,7 @@
 //! Authorizes calls on tables and consumer groups, then serves them.
 
 use super::authorized_gateway::AuthorizedGateway;
+use super::revocation::Right;
 use crate::target::Target;
 use crate::{audit, coordination, groups};
 use anabranch_api::audit::Entry;
@@ -116,7 +117,7 @@ impl ConsumerGroups for AuthorizedGateway {
             // Joining can create the group, change its lease time and replace a worker.
             let entry = self.audit_group(context, "kinesis:JoinConsumerGroup", &group);
             let events = entry.finish_with(groups::consume(&self.gateway, context, request).await)?;
-            Ok(self.revocable_events(context, group, events))
+            Ok(self.revocable(context, group, |group| Right::Work(group), events))
         })
     }
 

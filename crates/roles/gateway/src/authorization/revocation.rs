@@ -10,6 +10,7 @@ use anabranch_api::*;
 use anabranch_runtime::Holder;
 use anabranch_types::{AttachmentArn, ConsumerArn, StreamName};
 use futures::future::{BoxFuture, MaybeDone};
+use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
 use std::time::Duration;
 
@@ -84,18 +85,20 @@ impl AuthorizedGateway {
         }
     }
 
-    /// Ends a worker's events once it may no longer read. A lease alone could last an hour.
-    pub(super) fn revocable_events(
+    /// Ends `items` once the caller has lost its `right` to `subject`. A worker's lease alone could last an hour.
+    pub(super) fn revocable<S: Send + Sync + 'static, T: Send + 'static>(
         &self,
         context: &RequestContext,
-        group: GroupSelector,
-        events: GroupEvents,
-    ) -> GroupEvents {
-        let state = (self.clone(), context.clone(), group, events);
-        let checked = stream::try_unfold(state, |(gateway, context, group, mut events)| async move {
-            let event = gateway.until_revoked(&context, Right::Work(&group), events.try_next()).await?;
-            gateway.recheck(&context, Right::Work(&group)).await?;
-            Ok(event.map(|event| (event, (gateway, context, group, events))))
+        subject: S,
+        right: fn(&S) -> Right<'_>,
+        items: BoxStream<'static, Result<T, ApiError>>,
+    ) -> BoxStream<'static, Result<T, ApiError>> {
+        let state = Box::new((self.clone(), context.clone(), subject, items));
+        let checked = stream::try_unfold(state, move |mut state| async move {
+            let (gateway, context, subject, items) = &mut *state;
+            let item = gateway.until_revoked(context, right(subject), items.try_next()).await?;
+            gateway.recheck(context, right(subject)).await?;
+            Ok(item.map(|item| (item, state)))
         });
         checked.boxed()
     }

@@ -14,7 +14,6 @@ use anabranch_api::*;
 use anabranch_policy::{Details, resource_warnings};
 use anabranch_types::{StreamUid, Tags};
 use futures::future::BoxFuture;
-use std::pin::pin;
 use std::sync::Arc;
 
 /// The most warnings that one PutResourcePolicy call logs.
@@ -123,17 +122,12 @@ impl AuthorizedGateway {
         &'a self,
         context: &'a RequestContext,
         request: GetRecords,
-        caller: Caller<'a>,
+        caller: Caller,
     ) -> Call<'a, GetRecordsOutput<ReadRecords>> {
         Box::pin(async move {
-            let position = get_records::decrypt_iterator(&self.gateway, &request)?;
+            let position = get_records::decrypt_iterator(&self.gateway, &request.iterator)?;
             self.authorize(context, Operation::GetRecords, Target::StreamName(&position.name)).await?;
-            let long_poll = (!request.wait_max.is_zero()).then(|| position.name.clone());
-            let read = pin!(get_records::read(&self.gateway, context, &request, position, caller));
-            match long_poll {
-                Some(stream) => self.until_revoked(context, Right::Read(&stream), read).await,
-                None => read.await,
-            }
+            get_records::read(&self.gateway, context, &request, position, caller).await
         })
     }
 
@@ -236,13 +230,14 @@ impl Kinesis for AuthorizedGateway {
         self.read_chunks(context, request, Caller::Grpc)
     }
 
-    fn follow_chunks<'a>(
-        &'a self,
-        context: &'a RequestContext,
-        request: GetRecords,
-        state: &'a mut FollowState,
-    ) -> Call<'a, GetRecordsOutput<ReadRecords>> {
-        self.read_chunks(context, request, Caller::Follow(state.get_or_default()))
+    fn follow<'a>(&'a self, context: &'a RequestContext, iterator: ShardIterator) -> Call<'a, FollowPages> {
+        Box::pin(async move {
+            let position = get_records::decrypt_iterator(&self.gateway, &iterator)?;
+            let stream = position.name.clone();
+            self.authorize_right(context, Right::Read(&stream)).await?;
+            let pages = crate::consumers::follow(&self.gateway, context, position).await?;
+            Ok(self.revocable(context, stream, |stream| Right::Read(stream), pages))
+        })
     }
 
     fn subscribe_to_shard<'a>(
@@ -324,7 +319,7 @@ impl Kinesis for AuthorizedGateway {
             let position;
             let (operation, target) = match &request {
                 DryRun::GetRecords(read) => {
-                    position = get_records::decrypt_iterator(&self.gateway, read)?;
+                    position = get_records::decrypt_iterator(&self.gateway, &read.iterator)?;
                     (Operation::GetRecords, Target::StreamName(&position.name))
                 }
                 DryRun::GetShardIterator(get) => (Operation::GetShardIterator, Target::Stream(&get.stream)),

@@ -32,7 +32,7 @@ impl Gateway {
                 numbering: Numbering::None,
                 spans: std::collections::BTreeMap::new(),
                 stream_uid: Some(map.stream.uid),
-                send_window: None,
+                outflow: None,
             };
             partition_key(self, &context, map.stream.name.clone(), shard, hash).await
         })

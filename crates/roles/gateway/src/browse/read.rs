@@ -41,8 +41,9 @@ pub(crate) async fn read(gateway: &Gateway, context: &RequestContext, request: B
     let attempt = if matches!(request.start, BrowseStart::Counter(_)) { Attempt::First } else { Attempt::Retry };
     let mut reply = reader.read(from, request.records_max, attempt).await?;
     let stream = map.stream.uid;
-    let records =
-        encryption::decrypt_records(gateway, stream, &shard, Holder::Stream(stream), &mut reply).await?.unpack()?;
+    let records = encryption::decrypt_records(gateway, stream, &shard, Some(Holder::Stream(stream)), &mut reply)
+        .await?
+        .unpack()?;
 
     // A shard is sealed before it has children, and until then it reads like an idle one.
     let children = if reply.ended { map.children(shard.id).map(|child| child.id).collect() } else { Vec::new() };

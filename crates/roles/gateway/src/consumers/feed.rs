@@ -15,7 +15,7 @@ use crate::gateway::Gateway;
 use anabranch_cluster::{
     FEED_CHECK_INTERVAL, FeedId, FeedPoll, FeedReply, MemberId, NodeError, ReadReply, ReadRequest, StorageNode,
 };
-use anabranch_runtime::OnFailure;
+use anabranch_runtime::{MemoryBudget, OnFailure};
 use anabranch_types::GroupId;
 use members::Members;
 use page::SharedPage;
@@ -50,9 +50,8 @@ pub(super) struct Membership {
 
 impl Membership {
     /// Joins at the position of `request`. An earlier read of the same reader must have passed a barrier.
-    pub fn join(gateway: &Gateway, request: ReadRequest) -> Option<Self> {
+    pub fn join(gateway: &Gateway, request: ReadRequest, memory: MemoryBudget) -> Option<Self> {
         let group = gateway.view.group_of(request.shard)?;
-        let memory = Some(gateway.options.memory.of(request.holder())).filter(|memory| !memory.is_short())?;
 
         let mut feeds = gateway.feeds.0.lock();
         let is_new = !feeds.contains_key(&group);

@@ -20,7 +20,7 @@ pub(crate) async fn subscribe_to_shard(
 ) -> Result<Box<dyn Subscription>, ApiError> {
     let (map, target, next) = locate(gateway, context, &request).await?;
     let shard = target.shard;
-    let mut subscription = ShardSubscription::new(gateway, context, target, request.start, next);
+    let mut subscription = ShardSubscription::new(gateway, context, Arc::clone(&map), target, request.start, next);
 
     let deadline = gateway.deadline(context, gateway.options.read_timeout);
     let outcome = subscription.begin(deadline).await;

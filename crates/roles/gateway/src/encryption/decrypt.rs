@@ -20,7 +20,8 @@ use std::sync::Arc;
 const CHUNK_BYTES: usize = 64 << 10;
 
 /// Takes the records from `reply` and returns them as their producers sent them (I2). If one cannot be decrypted, the
-/// reply is cut before it and the next read starts with it.
+/// reply is cut before it and the next read starts with it. The plaintext is charged to `holder`. A read with a grant
+/// has none.
 ///
 /// # Errors
 /// Only if the first record fails: a key service error if its key is unavailable, `InternalFailure` if it is corrupt,
@@ -29,7 +30,7 @@ pub(crate) async fn decrypt_records(
     gateway: &Gateway,
     stream: StreamUid,
     shard: &Shard,
-    holder: Holder,
+    holder: Option<Holder>,
     reply: &mut ReadReply,
 ) -> Result<ReadRecords, ApiError> {
     let chunks = std::mem::take(&mut reply.records);
@@ -53,7 +54,7 @@ pub(crate) async fn decrypt_prefix(
     gateway: &Gateway,
     stream: StreamUid,
     shard: &Shard,
-    holder: Holder,
+    holder: Option<Holder>,
     mut records: Vec<RecordOut>,
 ) -> Result<(Vec<Record>, Option<ApiError>), ApiError> {
     let mut keys = BTreeMap::new();
@@ -69,7 +70,8 @@ pub(crate) async fn decrypt_prefix(
         error
     });
 
-    let (decrypted, failure) = decrypt_all(gateway.options.memory.of(holder), shard, keys, records).await?;
+    let (decrypted, failure) =
+        decrypt_all(holder.map(|holder| gateway.options.memory.of(holder)), shard, keys, records).await?;
     let failure = failure.map(|failure| match failure {
         DecryptFailure::NoMemory(spent) => crate::resolve::read_failed(&spent.into()),
         DecryptFailure::Corrupt { counter, reason } => corrupt(stream, shard, counter, reason),
@@ -102,7 +104,7 @@ async fn find_key(
 
 /// Decrypts records up to the first failure, and also returns that failure.
 async fn decrypt_all(
-    memory: MemoryBudget,
+    memory: Option<MemoryBudget>,
     shard: &Shard,
     keys: BTreeMap<DataKeyId, Arc<PlaintextKey>>,
     records: Vec<RecordOut>,
@@ -141,7 +143,7 @@ struct Decryptor {
     keys: BTreeMap<DataKeyId, Arc<PlaintextKey>>,
     /// Derived once for all records of one encryptor.
     record_keys: HashMap<RecordKeyId, RecordKey>,
-    memory: MemoryBudget,
+    memory: Option<MemoryBudget>,
 }
 
 impl Decryptor {
@@ -170,7 +172,8 @@ impl Decryptor {
         bytes: usize,
         readable: &mut Vec<Record>,
     ) -> Result<(), DecryptFailure> {
-        let charge = self.memory.charge(response_cost(bytes)).map_err(DecryptFailure::NoMemory)?;
+        let charge = self.memory.as_ref().map(|memory| memory.charge(response_cost(bytes))).transpose();
+        let charge = charge.map_err(DecryptFailure::NoMemory)?;
         let mut decrypted = Vec::with_capacity(bytes);
         let mut ranges = Vec::new();
         let mut corruption = None;
@@ -192,7 +195,7 @@ impl Decryptor {
             failure
         });
 
-        let decrypted = charge.hold(Bytes::from(decrypted));
+        let decrypted = charge.into_iter().fold(Bytes::from(decrypted), |bytes, charge| charge.hold(bytes));
         let mut ranges = ranges.into_iter();
         readable.extend(chunk.into_iter().map(|record| {
             let index = if record.partition_key.is_none() { ranges.next() } else { None };

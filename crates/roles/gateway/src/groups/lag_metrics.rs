@@ -113,7 +113,7 @@ fn own_context() -> RequestContext {
         numbering: anabranch_api::Numbering::None,
         spans: std::collections::BTreeMap::new(),
         stream_uid: None,
-        send_window: None,
+        outflow: None,
     }
 }
 

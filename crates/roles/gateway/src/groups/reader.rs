@@ -1,33 +1,29 @@
 //! Reads one leased shard from its checkpoint until the lease or the shard ends.
 
-use super::session::{Message, RETRY_PAUSE, Shared};
-use crate::consumers::ShardReader;
-use crate::encryption;
+use super::session::{Message, Shared};
+use crate::consumers::{self, Batch, Cursor, Failure, RETRY_PAUSE};
 use crate::gateway::Gateway;
-use crate::monitoring::record_read;
 use crate::records::get_shard_iterator::{first_counter, known_shard};
 use crate::records::resume;
-use crate::resolve::shard_read_failed;
 use anabranch_api::{
-    ApiError, Checkpoint, ErrorCode, GroupEvent, IteratorStart, LeaseId, ReadRecords, RequestContext, TrimGap,
+    ApiError, Checkpoint, ErrorCode, GroupEvent, IteratorStart, LeaseId, ReadRecords, RequestContext, messages,
 };
 use anabranch_catalog::{Shard, StreamMap};
-use anabranch_cluster::{Attempt, Cause, ClusterView, NodeError, ReadRequest, ShardKey, SubscriptionRead};
+use anabranch_cluster::{NodeError, SubscriptionRead};
 use anabranch_lease::Position;
-use anabranch_types::{Counter, Holder, MapVersion, RequestId, Timestamp};
-use futures::SinkExt;
-use futures::channel::mpsc;
-use futures::future::{Either, select};
+use anabranch_runtime::Grant;
+use anabranch_types::{Counter, MapVersion, RequestId, Timestamp};
+use futures::future::{OptionFuture, maybe_done};
+use std::ops::ControlFlow;
 use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use tokio::sync::{AcquireError, SemaphorePermit};
+use tokio::sync::{OwnedMutexGuard, mpsc};
+use tokio::time::timeout;
 
 /// How long a read waits at the tip.
 const READ_WAIT: Duration = Duration::from_secs(5);
-/// How often a batch that waits for its turn checks for a shortage of memory.
-const MEMORY_CHECK: Duration = Duration::from_millis(250);
 /// A slower read gives up its turn, so that an unavailable shard does not stop the others.
 const TURN_MAX: Duration = Duration::from_secs(1);
 /// The errors that stop only the shard that has them.
@@ -45,11 +41,9 @@ pub(super) struct Reader {
     pub group_id: u64,
     pub lease: LeaseId,
     pub position: Position,
-    pub reads: ShardReader,
-    /// Set by a failed read. Readers that start together would otherwise all retry at once, and evict their connection.
-    pub lacked_memory: bool,
-    /// The number of records in the last read, if it reached the batch size.
-    pub full_batch: Option<usize>,
+    /// Opened at `position` by the first read.
+    pub cursor: Option<Cursor>,
+    pub is_new: bool,
     /// The reader ends after its current read once the session drops this token. Cancelling instead would reset one peer
     /// stream per lease at once.
     pub is_wanted: Weak<()>,
@@ -84,185 +78,158 @@ pub(super) async fn next_counter(
     })
 }
 
+/// The right to pass the next batch to the session. Leases get it in the order in which they have asked.
+type Turn<'a> = (OwnedMutexGuard<()>, mpsc::Permit<'a, Message>);
+
+/// `None` if the session has ended.
+async fn turn<'a>(shared: &Shared, sender: &'a mpsc::Sender<Message>) -> Option<Turn<'a>> {
+    Some((Arc::clone(&shared.turn).lock_owned().await, sender.reserve().await.ok()?))
+}
+
 impl Reader {
-    pub async fn run(mut self, mut sender: mpsc::Sender<Message>) {
-        // A start time can be slightly in the future, and then resolves to the tip.
-        let not_before = if let Position::Timestamp(time) = self.position { time } else { Timestamp::EPOCH };
-        let mut reported = None;
+    pub async fn run(mut self, sender: mpsc::Sender<Message>) {
         let shared = Arc::clone(&self.shared);
+        let mut reported = None;
         while self.is_wanted.strong_count() > 0 {
-            let _turn;
-            let message = match self.read_in_turn(&shared, not_before).await {
-                Ok(None) => continue,
-                Ok(Some((event, turn))) => {
-                    _turn = turn;
-                    reported = None;
-                    Message::Read(self.lease, event)
-                }
-                // An unavailable shard must not stop the worker's other shards. An expired one soon loses its lease.
-                Err(error) if matches!(error.code, ErrorCode::ServiceUnavailable | ErrorCode::ResourceNotFound) => {
-                    self.shared.gateway.env.sleep(RETRY_PAUSE).await;
+            let error = match self.pass_batch(&shared, &sender).await {
+                Ok(ControlFlow::Continue(has_passed)) => {
+                    reported.take_if(|_| has_passed);
                     continue;
                 }
-                // The worker's other shards continue here too. A replica or a key may return, or the records may expire.
-                Err(error) if UNREADABLE.contains(&error.code) => {
-                    if reported.replace(error.clone()).as_ref() == Some(&error) {
-                        self.shared.gateway.env.sleep(READ_WAIT).await;
-                        continue;
-                    }
-                    Message::Read(self.lease, GroupEvent::Unreadable(self.lease, error))
-                }
-                Err(error) => Message::Failed(error),
+                Ok(ControlFlow::Break(())) => return,
+                Err(error) => error,
             };
 
-            let is_last = !matches!(
-                message,
-                Message::Read(_, GroupEvent::Records { .. } | GroupEvent::Unreadable(..) | GroupEvent::Trimmed(..))
-            );
-            if sender.send(message).await.is_err() || is_last {
-                return;
-            }
-
-            // Count the batch only once it is sent, so that it enlarges only batches that the worker receives after it.
-            if let Some(records) = self.full_batch.take() {
-                shared.batch_size.count_full_batch(records);
+            if matches!(error.code, ErrorCode::ServiceUnavailable | ErrorCode::ResourceNotFound) {
+                // An unavailable shard must not stop the worker's other shards. An expired one soon loses its lease.
+                shared.gateway.env.sleep(RETRY_PAUSE).await;
+            } else if !UNREADABLE.contains(&error.code) {
+                return drop(sender.send(Message::Failed(error)).await);
+            } else if reported.replace(error.clone()).as_ref() == Some(&error) {
+                // The worker's other shards continue here too. A replica or a key may return, or the records may expire.
+                shared.gateway.env.sleep(READ_WAIT).await;
+            } else {
+                drop(sender.send(Message::Read(self.lease, GroupEvent::Unreadable(self.lease, error))).await);
             }
         }
     }
 
-    /// Reads ahead, and waits for a turn. If memory is or gets short, it waits without a batch and reads once it has the
-    /// turn. After a trim it discards the batch and returns `None`.
-    async fn read_in_turn<'s>(
+    /// Reads ahead, and passes the batch on in its turn. Continues with whether it has passed one.
+    async fn pass_batch(
         &mut self,
-        shared: &'s Shared,
-        not_before: Timestamp,
-    ) -> Result<Option<(GroupEvent, Option<SemaphorePermit<'s>>)>, ApiError> {
-        if std::mem::take(&mut self.lacked_memory) {
-            return self.read_after(shared.turns.acquire(), not_before).await;
-        }
-
-        let env = &shared.gateway.env;
-        let start = self.position;
+        shared: &Shared,
+        sender: &mpsc::Sender<Message>,
+    ) -> Result<ControlFlow<(), bool>, ApiError> {
         let shard = self.lease.shard;
         let kept_from = || shared.gateway.current_map(&shared.group.map).stream.kept_from(shard);
-        let kept_at_read = kept_from();
-        let Some(event) = self.read(not_before).await? else { return Ok(None) };
+        let mut waiting = pin!(maybe_done(turn(shared, sender)));
+        // The first read keeps its place meanwhile. The quickest leases would otherwise fill a slow worker's buffers.
+        let mut is_in_line = std::mem::take(&mut self.is_new);
+        if is_in_line {
+            let _is_its_turn = futures::poll!(&mut waiting);
+        }
 
-        let mut waiting = pin!(shared.turns.acquire());
-        loop {
-            if let Either::Left((turn, _)) = select(&mut waiting, pin!(env.sleep(MEMORY_CHECK))).await {
-                if kept_from() != kept_at_read {
-                    self.position = start;
-                    return Ok(None);
+        let (event, is_large) = loop {
+            let kept_at_read = kept_from();
+            let read = {
+                let mut read = pin!(self.read(shared));
+                match OptionFuture::from(is_in_line.then(|| timeout(TURN_MAX, &mut read))).await {
+                    Some(Ok(read)) => read,
+                    late => {
+                        late.iter().for_each(|_| waiting.set(maybe_done(turn(shared, sender))));
+                        read.await
+                    }
                 }
-                return Ok(Some((event, turn.ok())));
+            };
+            let Some((event, is_large, from)) = read? else { return Ok(ControlFlow::Continue(false)) };
+
+            let grant = if let GroupEvent::Records { grant, .. } = &event { grant.as_ref() } else { None };
+            let has_turn = tokio::select! {
+                biased;
+                () = &mut waiting => true,
+                Some(()) = OptionFuture::from(grant.map(Grant::wanted_back)) => false,
+            };
+            if has_turn && kept_from() == kept_at_read {
+                break (event, is_large);
             }
-            if shared.gateway.options.memory.of(self.holder()).is_short() {
-                break;
-            }
-        }
 
-        drop(event);
-        self.position = start;
-        self.read_after(waiting, not_before).await
-    }
-
-    /// Reads once `waiting` has got the turn.
-    async fn read_after<'s>(
-        &mut self,
-        waiting: impl Future<Output = Result<SemaphorePermit<'s>, AcquireError>>,
-        not_before: Timestamp,
-    ) -> Result<Option<(GroupEvent, Option<SemaphorePermit<'s>>)>, ApiError> {
-        let env = self.shared.gateway.env.clone();
-        let mut turn = waiting.await.ok();
-        if self.is_wanted.strong_count() == 0 {
-            return Ok(None);
-        }
-
-        let event = match select(pin!(self.read(not_before)), pin!(env.sleep(TURN_MAX))).await {
-            Either::Left((event, _)) => event,
-            Either::Right(((), reading)) => {
-                drop(turn.take());
-                reading.await
+            // Others lack the memory, or the batch may have been trimmed. Read it again in its turn.
+            drop(event);
+            self.cursor.iter_mut().for_each(|cursor| cursor.next = from);
+            (&mut waiting).await;
+            is_in_line = true;
+            if self.is_wanted.strong_count() == 0 {
+                return Ok(ControlFlow::Break(()));
             }
         };
-        Ok(event?.map(|event| (event, turn)))
-    }
 
-    fn holder(&self) -> Holder {
-        Holder::Consumer(self.shared.group.key.stream, read_budget(self.group_id, self.lease.epoch.0).consumer)
-    }
-
-    /// One read. The position moves only once its records can be delivered.
-    async fn read(&mut self, not_before: Timestamp) -> Result<Option<GroupEvent>, ApiError> {
-        let Shared { gateway, context, group, batch_bytes_max, batch_size, .. } = &*self.shared;
-        let stream = group.key.stream;
-        let map = gateway.current_map(&group.map);
-        let (map, shard) = known_shard(gateway, context, map, self.lease.shard).await?;
-        let from = next_counter(gateway, context, &map, &shard, self.position).await?;
-
-        let read = gateway.as_batch(ReadRequest {
-            group: shard.group,
-            shard: ShardKey { stream, shard: shard.id },
-            from,
-            records_max: batch_size.records_max(),
-            bytes_max: batch_bytes_max.load(Ordering::Relaxed),
-            wait_max: READ_WAIT,
-            subscription: Some(read_budget(self.group_id, self.lease.epoch.0)),
-            attempt: Attempt::First,
-            confirmation: None,
-        });
-        let deadline = gateway.deadline(context, READ_WAIT + gateway.options.read_timeout);
-        let reply = self.reads.read(gateway, read, deadline).await.map(|page| page.into_reply());
-
-        // Throttling only paces a group. Its workers never see that as an error.
-        if !matches!(reply, Err(NodeError::Throttled { .. })) {
-            record_read(gateway, &map, shard.id, &reply, None);
-        }
-        let mut reply = match reply {
-            Ok(reply) => reply,
-            Err(error @ (NodeError::Corrupt { .. } | NodeError::CorruptRecords { .. })) => {
-                return Err(shard_read_failed(&error, &map.stream.name, &shard, from));
+        let Some(Some((turn, permit))) = waiting.take_output() else { return Ok(ControlFlow::Break(())) };
+        let is_last = matches!(event, GroupEvent::ShardEnded(_));
+        if let GroupEvent::Records { records, grant, .. } = &event {
+            // Counted only now, so that it enlarges only batches that the worker receives after it.
+            if self.cursor.as_ref().is_some_and(|cursor| records.len() >= cursor.records_max) {
+                shared.batch_size.count_full_batch(records.len());
             }
+            if let Some((grant, outflow)) = grant.as_ref().zip(shared.context.outflow.as_ref()) {
+                grant.await_client(outflow);
+                if is_large {
+                    grant.keep(turn);
+                }
+            }
+        }
+        permit.send(Message::Read(self.lease, event));
+        Ok(if is_last { ControlFlow::Break(()) } else { ControlFlow::Continue(true) })
+    }
+
+    /// One read. Returns its event, whether that is a large record, and the position before it.
+    async fn read(&mut self, shared: &Shared) -> Result<Option<(GroupEvent, bool, Counter)>, ApiError> {
+        let Shared { gateway, context, group, batch_bytes_max, batch_size, .. } = shared;
+        let lease = self.lease;
+        let cursor = match &mut self.cursor {
+            Some(cursor) => cursor,
+            none => {
+                let (map, shard) = known_shard(gateway, context, gateway.current_map(&group.map), lease.shard).await?;
+                let from = next_counter(gateway, context, &map, &shard, self.position).await?;
+                let reader = consumers::Reader::Lease(read_budget(self.group_id, lease.epoch.0));
+                none.insert(Cursor::new(gateway, context, (map, shard), from, reader))
+            }
+        };
+
+        let from = cursor.next;
+        cursor.records_max = batch_size.records_max();
+        cursor.bytes_max = batch_bytes_max.load(Ordering::Relaxed);
+        let batch = match cursor.step(gateway.env.clock.monotonic() + READ_WAIT).await {
+            Ok(batch) => batch,
             // `ServiceUnavailable` would be retried without telling the worker.
-            Err(error) if error.is_unreadable_object() => {
+            Err(Failure::Read(error)) if error.is_unreadable_object() => {
                 return Err(ApiError::new(ErrorCode::InternalFailure, error.to_string()));
             }
-            Err(error) => {
-                self.lacked_memory = matches!(error, NodeError::Unavailable(Cause::NoMemory));
-                let pause =
-                    if let NodeError::Throttled { retry_after, .. } = error { retry_after } else { RETRY_PAUSE };
-                gateway.env.sleep(pause).await;
-                return Ok(None);
+            Err(
+                failure @ (Failure::Read(NodeError::Corrupt { .. } | NodeError::CorruptRecords { .. })
+                | Failure::Decode(_)),
+            ) => {
+                return Err(cursor.explain(failure));
             }
+            Err(Failure::Read(error)) => return Err(messages::not_yet(error)),
         };
+        let Some(Batch { mut records, trimmed, children, grant, is_large, .. }) = batch else { return Ok(None) };
 
-        if let Some(last) = reply.trimmed {
-            self.position = Position::Counter(last.counter.next());
-            return Ok(Some(GroupEvent::Trimmed(self.lease, TrimGap::new(shard.epoch(), last))));
+        if let Some(gap) = trimmed {
+            // An event is either a gap or records.
+            cursor.next = records.first().map_or(cursor.next, |first| first.counter);
+            return Ok(Some((GroupEvent::Trimmed(lease, gap), false, from)));
         }
-
-        self.full_batch = Some(reply.records.len()).filter(|count| *count >= read.records_max);
-        let has_early = reply.records.first().is_some_and(|first| first.arrival < not_before);
-        let mut records = encryption::decrypt_records(gateway, stream, &shard, read.holder(), &mut reply).await?;
-        if has_early {
-            let due = records.unpack()?.into_iter().filter(|record| record.arrival >= not_before);
-            records = ReadRecords::Unpacked(due.collect());
+        // A start time can be slightly in the future, and then resolves to the tip.
+        if let Position::Timestamp(not_before) = self.position
+            && records.first().is_some_and(|first| first.arrival < not_before)
+        {
+            records =
+                ReadRecords::Unpacked(records.unpack()?.into_iter().filter(|one| one.arrival >= not_before).collect());
         }
-
-        assert!(reply.next >= from, "I5: a group's reader went back from {from:?} to {:?}", reply.next);
-        self.position = Position::Counter(reply.next);
-        if records.last().is_some() {
-            let lease = self.lease;
-            let millis_behind_latest = reply.millis_behind_latest;
-            return Ok(Some(GroupEvent::Records { lease, records, millis_behind_latest, holder: read.holder() }));
+        if records.is_empty() {
+            return Ok(children.map(|_| (GroupEvent::ShardEnded(lease), false, from)));
         }
-
-        // A shard is sealed before the catalog closes it, and only a closed shard can be finished.
-        let is_closed = |view: &ClusterView| {
-            view.map.stream(stream).and_then(|map| map.shard(shard.id)).is_none_or(|shard| !shard.is_open())
-        };
-        let has_ended = reply.ended && gateway.view.wait_within(READ_WAIT, is_closed).await.is_some();
-        Ok(has_ended.then_some(GroupEvent::ShardEnded(self.lease)))
+        let millis_behind_latest = cursor.millis_behind_latest;
+        Ok(Some((GroupEvent::Records { lease, records, millis_behind_latest, grant }, is_large, from)))
     }
 }

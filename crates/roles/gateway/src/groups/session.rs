@@ -1,41 +1,35 @@
 //! One worker's event stream.
 //!
 //! A task watches the worker's assignment, and one task per lease reads its shard. Tasks keep a stalled client from
-//! suspending a read that holds a shared resource. Each task waits until its last message is taken, so a stalled client
-//! holds at most one batch per lease.
+//! suspending a read that holds a shared resource. A lease reads one batch ahead, and gives that up if others lack the
+//! memory.
 
 use super::Resolved;
 use super::batch_size::BatchSize;
 use super::reader::Reader;
+use crate::consumers::RETRY_PAUSE;
 use crate::coordination::unexpected_reply;
 use crate::gateway::Gateway;
 use anabranch_api::{ApiError, ErrorCode, GroupEvent, GroupEvents, GroupStart, LeaseId, RequestContext, WorkerId};
 use anabranch_coordination::{Query, Reply};
 use anabranch_lease::limits::LEASE_TIME_DEFAULT;
 use anabranch_lease::{Assignment, Position};
-use anabranch_runtime::{BATCH_BYTES_MIN, OnFailure};
+use anabranch_runtime::{OnFailure, Outflow, PAGE_BYTES_MIN};
 use anabranch_types::{Counter, Monotonic};
-use futures::channel::mpsc;
-use futures::future::{Either, select};
-use futures::{SinkExt, StreamExt};
+use futures::StreamExt;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::sync::Semaphore;
+use tokio::sync::{Mutex, mpsc, watch};
 
 /// How long the leader holds a watch. It bounds how long a deposed leader can delay a new assignment.
 const WATCH_WAIT: Duration = Duration::from_secs(2);
 /// How long a session outlasts its leader. An election takes less. The worker's other connection may be renewing its
 /// leases through a healthy node meanwhile, so nobody else would take its shards.
 const LEADERLESS_MAX: Duration = Duration::from_secs(5);
-/// The pause after a failed watch or read.
-pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// The bytes that all batches of one worker may hold together, unless that leaves a batch less than the minimum.
 const BATCHES_BYTES_MAX: u64 = 8 << 20;
-/// The batches of one worker that stay in memory during a shortage.
-const TURNS: usize = 2;
 
 /// What the tasks of a session share.
 pub(super) struct Shared {
@@ -44,13 +38,15 @@ pub(super) struct Shared {
     pub group: Resolved,
     pub batch_bytes_max: AtomicU64,
     pub batch_size: BatchSize,
-    /// A reader needs one to pass a batch to the session.
-    pub turns: Semaphore,
+    /// A reader needs it to pass a batch to the session. A large record keeps it until it is sent.
+    pub turn: Arc<Mutex<()>>,
 }
 
-/// From a task to the session.
+/// The newest assignment, or the error that has ended the watch.
+type Watched = Option<Result<Assignment, ApiError>>;
+
+/// From a reader to the session.
 pub(super) enum Message {
-    Assignment(Assignment),
     /// Dropped if the lease is no longer being read.
     Read(LeaseId, GroupEvent),
     Failed(ApiError),
@@ -59,6 +55,7 @@ pub(super) enum Message {
 struct Session {
     shared: Arc<Shared>,
     worker: WorkerId,
+    assignments: watch::Receiver<Watched>,
     sender: mpsc::Sender<Message>,
     receiver: mpsc::Receiver<Message>,
     /// The held leases. The token keeps a reader running; it is dropped when the lease is revoked or its shard ends.
@@ -83,14 +80,16 @@ pub(super) fn start(
         group,
         batch_bytes_max: AtomicU64::new(0),
         batch_size: BatchSize::new(records_max),
-        turns: Semaphore::new(TURNS),
+        turn: Arc::default(),
     });
-    let (sender, receiver) = mpsc::channel(0);
-    spawn(gateway, watch(Arc::clone(&shared), worker, sender.clone()));
+    let (sender, receiver) = mpsc::channel(1);
+    let (watched, assignments) = watch::channel(None);
+    spawn(gateway, watch(Arc::clone(&shared), worker, watched));
 
     let session = Session {
         shared,
         worker,
+        assignments,
         sender,
         receiver,
         leases: BTreeMap::new(),
@@ -118,7 +117,7 @@ fn spawn(gateway: &Gateway, task: impl Future<Output = ()> + Send + 'static) {
 
 /// Forwards each new assignment. Fails once the leader has been unreachable for [`LEADERLESS_MAX`], or for a shorter
 /// lease time, since other workers may own the shards by then.
-async fn watch(shared: Arc<Shared>, worker: WorkerId, mut sender: mpsc::Sender<Message>) {
+async fn watch(shared: Arc<Shared>, worker: WorkerId, sender: watch::Sender<Watched>) {
     let Shared { gateway, context, group, .. } = &*shared;
     let mut known = Vec::new();
     let mut lease_time = LEASE_TIME_DEFAULT;
@@ -134,8 +133,10 @@ async fn watch(shared: Arc<Shared>, worker: WorkerId, mut sender: mpsc::Sender<M
                 if assignment.fingerprint() != known {
                     known = assignment.fingerprint();
                     lease_time = assignment.lease_time;
-                    drop(sender.send(Message::Assignment(assignment)).await);
+                    sender.send_replace(Some(Ok(assignment)));
                 }
+                // A worker reads nothing during a slow handler, and an eviction would end its leases.
+                context.outflow.iter().for_each(Outflow::excuse);
                 confirmed_at = gateway.env.clock.monotonic();
             }
             Ok(_) => break unexpected_reply(),
@@ -149,7 +150,7 @@ async fn watch(shared: Arc<Shared>, worker: WorkerId, mut sender: mpsc::Sender<M
         }
     };
 
-    drop(sender.send(Message::Failed(error)).await);
+    sender.send_replace(Some(Err(error)));
 }
 
 impl Session {
@@ -166,11 +167,17 @@ impl Session {
             }
 
             let wait = if self.lease_time.is_some() { self.heartbeat_at - now } else { WATCH_WAIT };
-            let Either::Left((Some(message), _)) = select(self.receiver.next(), pin!(env.sleep(wait))).await else {
-                continue;
+            let message = tokio::select! {
+                biased;
+                Ok(()) = self.assignments.changed() => {
+                    let watched = self.assignments.borrow_and_update().clone().transpose()?;
+                    watched.iter().for_each(|assignment| self.assign(assignment));
+                    continue;
+                }
+                Some(message) = self.receiver.recv() => message,
+                () = env.sleep(wait) => continue,
             };
             match message {
-                Message::Assignment(assignment) => self.assign(&assignment),
                 Message::Read(lease, event) => {
                     if let Some(reader @ Some(_)) = self.leases.get_mut(&lease) {
                         reader.take_if(|_| matches!(event, GroupEvent::ShardEnded(_)));
@@ -188,7 +195,7 @@ impl Session {
             self.heartbeat_at = Monotonic::ZERO;
         }
 
-        let share = (BATCHES_BYTES_MAX / assignment.leases.len().max(1) as u64).max(BATCH_BYTES_MIN);
+        let share = (BATCHES_BYTES_MAX / assignment.leases.len().max(1) as u64).max(PAGE_BYTES_MIN as u64);
         self.shared.batch_bytes_max.store(share.min(self.shared.gateway.options.event_bytes_max), Ordering::Relaxed);
 
         let assigned =
@@ -216,9 +223,8 @@ impl Session {
                     group_id: assignment.group_id,
                     lease: id,
                     position: lease.position,
-                    reads: Default::default(),
-                    full_batch: None,
-                    lacked_memory: false,
+                    cursor: None,
+                    is_new: true,
                     is_wanted,
                 };
                 spawn(&self.shared.gateway, reader.run(self.sender.clone()));

@@ -133,13 +133,13 @@ pub(crate) fn record_read(
     gateway: &Gateway,
     map: &StreamMap,
     shard: ShardId,
-    reply: &Result<ReadReply, NodeError>,
+    reply: Result<&ReadReply, &NodeError>,
     started: Option<Monotonic>,
 ) {
     let throttled = matches!(reply, Err(NodeError::Throttled { .. }));
     record_shard(gateway, map, shard, &[(ShardMetric::ReadProvisionedThroughputExceeded, throttled.into())]);
 
-    let delivered = reply.as_ref().ok().map(|reply| {
+    let delivered = reply.ok().map(|reply| {
         let bytes = reply.records.counted_bytes();
         let records = reply.records.len() as u64;
         let age = reply.millis_behind_latest;

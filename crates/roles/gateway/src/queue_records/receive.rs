@@ -17,9 +17,7 @@ use std::time::Duration;
 const LIMIT_DEFAULT: usize = 10;
 const WAIT_DEFAULT: Duration = Duration::from_secs(9);
 /// The data and key bytes of a response. It then stays under the 4 MiB that a gRPC channel accepts by default.
-const RESPONSE_BYTES_MAX: usize = 3 << 20;
-/// The smallest size that a response shrinks to when memory is short.
-const RESPONSE_BYTES_LEAST: usize = 64 << 10;
+const RESPONSE_BYTES_MAX: u64 = 3 << 20;
 /// After so long, a receive turns to other groups.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(3);
 /// A wait ends this long before the request's deadline, because records claimed later would reach no worker.
@@ -73,11 +71,12 @@ async fn receive(gateway: &Gateway, context: &RequestContext, request: ReceiveQu
             _ = gateway.view.wait_within(left, is_changed) => continue,
         };
 
-        let memory = gateway.options.memory.of(Holder::Stream(key.stream));
-        let expected = memory.expect_response(RESPONSE_BYTES_MAX, RESPONSE_BYTES_LEAST).map_err(messages::not_yet)?;
+        // The reply is charged where it is made, and as it arrives. So the grant only finds its size.
+        let bytes_max =
+            gateway.options.memory.of(Holder::Stream(key.stream)).grant_of_read().reserve(RESPONSE_BYTES_MAX, true);
         let settings = queue.attachment.queue().expect("the ARN is a queue's");
         let timeout_ms = millis(request.visibility_timeout.unwrap_or(settings.visibility_timeout));
-        let call = Call::Receive(Receive { kind, records_max, bytes_max: expected.bytes() as u64, timeout_ms });
+        let call = Call::Receive(Receive { kind, records_max, bytes_max, timeout_ms });
 
         // The group's next wait finds its new leader, or reports its failure.
         let claim = leader.queue(group, call.encode(key), false);
@@ -180,7 +179,7 @@ async fn decrypt(
 
         let stream = map.stream.uid;
         let (records, failure) =
-            encryption::decrypt_prefix(gateway, stream, shard, Holder::Stream(stream), run).await?;
+            encryption::decrypt_prefix(gateway, stream, shard, Some(Holder::Stream(stream)), run).await?;
         plain.extend(records);
         failure.map_or(Ok(()), Err)?;
     }

@@ -56,7 +56,7 @@ impl Unrouted {
 }
 
 /// Waits for a map of the stream that `is_wanted`. Returns `None` on timeout or if the stream is gone.
-pub(crate) async fn wait(
+async fn wait(
     view: &ViewWatch,
     stream: StreamUid,
     timeout: Duration,

@@ -149,7 +149,7 @@ async fn reads_are_authorized_by_the_iterators_stream_and_puts_by_their_connecti
     let start = IteratorStart::TrimHorizon;
     let request = GetShardIterator { stream: named("orders"), shard: "shardId-000000000000".to_owned(), start };
     let iterator = guard.get_shard_iterator(&reader, request).await.expect("everybody may");
-    let read = GetRecords { iterator, limit: None, stream_arn: None, bytes_max: None, wait_max: Duration::ZERO };
+    let read = GetRecords { iterator, limit: None, stream_arn: None, bytes_max: None };
     guard.get_records(&reader, read.clone()).await.expect("everybody may");
     guard.put_resource_policy(&context(), resource_policy("Deny", "reader", "GetRecords")).await.expect("a policy");
     let (code, text) = rejected(guard.get_records(&reader, read.clone()).await);
@@ -217,7 +217,7 @@ async fn an_anonymous_caller_may_name_a_stream_by_an_arn_of_any_account() {
     let request = GetShardIterator { stream, shard: "shardId-000000000000".to_owned(), start };
     let iterator = guard.get_shard_iterator(&caller, request).await.expect("it is there");
     let stream_arn = Some(written_elsewhere());
-    let read = GetRecords { iterator, limit: None, stream_arn, bytes_max: None, wait_max: Duration::ZERO };
+    let read = GetRecords { iterator, limit: None, stream_arn, bytes_max: None };
     guard.get_records(&caller, read).await.expect("the iterator is of this stream");
 }
 

@@ -129,7 +129,7 @@ async fn put(world: &World, stream: &str, texts: &[&str]) -> Result<Vec<bool>, E
 
 async fn read(world: &World) -> Result<Vec<Record>, ErrorCode> {
     let iterator: ShardIterator = world.iterator("orders", IteratorStart::TrimHorizon).await?;
-    let request = GetRecords { iterator, limit: None, stream_arn: None, bytes_max: None, wait_max: Duration::ZERO };
+    let request = GetRecords { iterator, limit: None, stream_arn: None, bytes_max: None };
     world.gateway.get_records(&context(), request).await.map(|output| output.records).map_err(|error| error.code)
 }
 
@@ -279,7 +279,7 @@ async fn a_read_stops_before_an_undecryptable_record_and_the_next_read_fails() {
     fake_kms.fail_with(Some(KmsError::Disabled { key: key("m-1") }));
     world.pass(Duration::from_secs(300)).await;
     let iterator = world.iterator("orders", IteratorStart::TrimHorizon).await.expect("an active stream");
-    let request = GetRecords { iterator, limit: None, stream_arn: None, bytes_max: None, wait_max: Duration::ZERO };
+    let request = GetRecords { iterator, limit: None, stream_arn: None, bytes_max: None };
     let page = world.gateway.get_records(&context(), request).await.expect("the first record is plain");
     assert_eq!(told(&page.records), [("before".to_owned(), "key of before".to_owned(), false)]);
     assert!(page.millis_behind_latest > 0, "there is more");
@@ -287,19 +287,19 @@ async fn a_read_stops_before_an_undecryptable_record_and_the_next_read_fails() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn decrypted_records_hold_memory_until_they_are_dropped() {
-    const MEMORY_BYTES: usize = 10_000;
+async fn the_grant_of_a_read_covers_its_decrypted_records() {
+    const MEMORY_BYTES: usize = 100_000;
     let (mut world, _) = world();
     let memory = MemoryBudget::new(MEMORY_BYTES);
     world.gateway.options_mut().memory = memory.clone();
     start(&world, 1, "alias/orders").await.expect("a key");
     put(&world, "orders", &["x".repeat(1_000).as_str()]).await.expect("stored");
-    let records = read(&world).await.expect("below the limit");
-    assert!(memory.free_bytes() < MEMORY_BYTES - 1_000, "{}", memory.free_bytes());
-    drop(records);
+    let iterator = world.iterator("orders", IteratorStart::TrimHorizon).await.expect("an active stream");
+    let request = GetRecords { iterator, limit: None, stream_arn: None, bytes_max: None };
+    let page = world.gateway.get_records(&context(), request).await.expect("below the limit");
+    assert!((1_500..2_000).contains(&(MEMORY_BYTES - memory.free_bytes())), "{}", memory.free_bytes());
+    drop(page);
     assert_eq!(memory.free_bytes(), MEMORY_BYTES);
-    let _others = memory.charge(MEMORY_BYTES).expect("all of it");
-    assert_eq!(read(&world).await, Err(ErrorCode::ServiceUnavailable), "retryable");
 }
 
 #[tokio::test(start_paused = true)]
@@ -335,8 +335,8 @@ async fn encrypted_records_hold_memory_until_their_group_responds() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_subscriber_sees_lag_while_its_records_cannot_be_decrypted() {
-    const MEMORY_BYTES: usize = 10_000;
+async fn a_subscriber_sees_lag_while_its_records_wait_for_memory() {
+    const MEMORY_BYTES: usize = 100_000;
     let (mut world, _) = world();
     let memory = MemoryBudget::new(MEMORY_BYTES);
     world.gateway.options_mut().memory = memory.clone();

@@ -2,14 +2,13 @@
 
 use super::world::{START, ScriptedReads, World, context};
 use anabranch_api::{
-    ErrorCode, FollowState, GetRecords, IteratorStart, Kinesis, RegisterStreamConsumer, RequestContext,
-    SubscribeToShard, Subscription,
+    ErrorCode, IteratorStart, Kinesis, RegisterStreamConsumer, RequestContext, SubscribeToShard, Subscription,
 };
 use anabranch_catalog::FEATURE_LEVEL;
 use anabranch_cluster::{FEED_CHECK_INTERVAL, FeedPage, FeedReply, LeaderRead, NodeError, ReadReply, RecordOut};
 use anabranch_types::{ConsumerName, Counter, RequestId, StreamArn, Tags};
-use futures::FutureExt;
 use futures::future::join;
+use futures::{FutureExt, TryStreamExt};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -153,19 +152,14 @@ async fn a_heartbeat_needs_the_leaders_confirmation_and_a_join_wakes_its_poll() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_the_waiting_reads_of_a_follow_call_use_the_feed() {
-    const WAIT: Duration = Duration::from_secs(1);
+async fn a_follow_call_passes_a_barrier_of_its_own_and_then_uses_the_feed() {
     let reads = fed(shard(None), Some);
     let mut world = World::over(FEATURE_LEVEL, reads.clone());
     world.active("orders", 1);
-    let mut iterator = world.iterator("orders", IteratorStart::TrimHorizon).await.unwrap();
-    let mut state = FollowState::default();
-
-    let rounds = [(WAIT, 1), (WAIT, 1), (WAIT, 1), (Duration::ZERO, 2), (WAIT, 3)];
-    for (index, (wait_max, own_reads)) in (1_u64..).zip(rounds) {
-        let request = GetRecords { iterator, limit: None, stream_arn: None, bytes_max: None, wait_max };
-        let page = world.gateway.follow_chunks(&context(), request, &mut state).await.unwrap();
-        assert_eq!((page.records.last().unwrap().counter.log_index(), reads.seen().len()), (index, own_reads));
-        iterator = page.next.unwrap();
+    let mut pages = world.follow("orders").await;
+    for index in 1..=3 {
+        let page = pages.try_next().await.unwrap().unwrap();
+        assert_eq!(page.records.last().unwrap().counter.log_index(), index);
     }
+    assert_eq!(Vec::from_iter(reads.seen().iter().map(|read| read.wait_max)), [Duration::ZERO]);
 }

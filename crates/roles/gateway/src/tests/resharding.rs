@@ -10,6 +10,7 @@ use anabranch_catalog::{FEATURE_LEVEL, ReshardStep};
 use anabranch_cluster::ReadReply;
 use anabranch_types::{HashKey, PartitionKey, RequestId, ShardId, StreamUid};
 use bytes::Bytes;
+use futures::TryStreamExt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -158,16 +159,15 @@ async fn a_reader_whose_shard_ends_while_it_waits_does_not_wait_a_second_time() 
     });
     let mut world = World::over(FEATURE_LEVEL, storage);
     world.active("orders", 1);
-    let iterator = world.iterator("orders", IteratorStart::TrimHorizon).await.expect("an active stream");
-    let begun = world.gateway.env.clock.monotonic();
-    assert!(read(&world, &iterator, Duration::from_secs(3)).await.next.is_some());
-    let waited = world.gateway.env.clock.monotonic() - begun;
-    assert!(waited >= Duration::from_secs(3) && waited < Duration::from_secs(4), "{waited:?}");
+    let mut pages = world.follow("orders").await;
+    assert!(pages.try_next().await.expect("no error").expect("the first page").child_shards.is_empty());
+    let waited = world.gateway.env.clock.monotonic().since_start();
+    assert!(waited >= Duration::from_secs(8) && waited < Duration::from_secs(9), "{waited:?}");
 }
 
-async fn read(world: &World, iterator: &ShardIterator, wait_max: Duration) -> GetRecordsOutput {
+async fn read(world: &World, iterator: &ShardIterator) -> GetRecordsOutput {
     let iterator = iterator.clone();
-    let request = GetRecords { iterator, limit: None, stream_arn: None, bytes_max: None, wait_max };
+    let request = GetRecords { iterator, limit: None, stream_arn: None, bytes_max: None };
     world.gateway.get_records(&context(), request).await.expect("a good iterator")
 }
 
@@ -177,15 +177,17 @@ async fn a_sealed_shard_has_no_end_before_it_has_children() {
     let uid = world.active("orders", 1).stream.uid;
     let iterator = world.iterator("orders", IteratorStart::TrimHorizon).await.expect("an active stream");
     world.seal(uid, SPLIT);
-    let before = read(&world, &iterator, Duration::ZERO).await;
+    let before = read(&world, &iterator).await;
     assert!(before.next.is_some() && before.child_shards.is_empty());
+    let mut pages = world.follow("orders").await;
     let begun = world.gateway.env.clock.monotonic();
-    let waiting = read(&world, &iterator, Duration::from_secs(3)).await;
-    assert!(waiting.next.is_some() && waiting.child_shards.is_empty());
+    assert!(pages.try_next().await.expect("no error").expect("the first page").child_shards.is_empty());
     let waited = world.gateway.env.clock.monotonic() - begun;
-    assert!(waited >= Duration::from_secs(3), "a long poll does not spin: {waited:?}");
+    assert!(waited >= Duration::from_secs(3), "a Follow call does not spin: {waited:?}");
     world.commit(uid);
-    let after = read(&world, &iterator, Duration::ZERO).await;
+    assert_eq!(pages.try_next().await.expect("no error").expect("the end").child_shards.len(), 2);
+    assert!(pages.try_next().await.expect("no error").is_none());
+    let after = read(&world, &iterator).await;
     assert_eq!(after.next, None);
     assert_eq!(after.child_shards.iter().map(|child| child.id).collect::<Vec<_>>(), [1, 2].map(ShardId));
 }
@@ -205,7 +207,7 @@ async fn an_unknown_child_refreshes_the_view_before_it_is_reported_missing() {
     };
     let child = world.gateway.get_shard_iterator(&context(), iterator("shardId-000000000002")).await;
     let child = child.expect("the leader knows it");
-    assert!(read(&world, &child, Duration::ZERO).await.next.is_some());
+    assert!(read(&world, &child).await.next.is_some());
     let none = world.gateway.get_shard_iterator(&context(), iterator("shardId-000000000003")).await;
     assert_eq!(none.expect_err("nobody knows it").code, ErrorCode::ResourceNotFound);
 }

@@ -85,7 +85,7 @@ fn nothing(request: &ReadRequest) -> ReadReply {
 async fn a_subscription_continues_where_the_last_event_ended() {
     let reads = ScriptedReads::scripted(|nth, request| match nth {
         0 => (Duration::ZERO, Ok(reply(1, 3))),
-        1 => (Duration::from_secs(2), Ok(reply(3, 4))),
+        1 => (Duration::from_secs(2), Ok(ReadReply { millis_behind_latest: 0, ..reply(3, 4) })),
         _ => (request.wait_max, Ok(nothing(request))),
     });
     let subscribed = subscribed(Arc::clone(&reads)).await;

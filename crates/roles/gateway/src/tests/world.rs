@@ -49,7 +49,7 @@ pub fn context() -> RequestContext {
         numbering: anabranch_api::Numbering::None,
         spans: std::collections::BTreeMap::new(),
         stream_uid: None,
-        send_window: None,
+        outflow: None,
     }
 }
 
@@ -176,6 +176,12 @@ impl World {
         self.gateway.env.sleep(span).await;
     }
 
+    /// Follows the stream's first shard from its start.
+    pub async fn follow(&self, name: &str) -> anabranch_api::FollowPages {
+        let iterator = self.iterator(name, IteratorStart::TrimHorizon).await.expect("an active stream");
+        self.gateway.follow(&context(), iterator).await.expect("a good iterator")
+    }
+
     pub async fn iterator(&self, stream: &str, start: IteratorStart) -> Result<ShardIterator, ErrorCode> {
         let request = GetShardIterator { stream: named(stream), shard: "shardId-000000000000".to_owned(), start };
         self.gateway.get_shard_iterator(&context(), request).await.map_err(|error| error.code)
@@ -184,7 +190,7 @@ impl World {
     /// Reads at `iterator` and returns the next iterator.
     pub async fn read(&self, iterator: &ShardIterator) -> Result<ShardIterator, ErrorCode> {
         let iterator = iterator.clone();
-        let request = GetRecords { iterator, limit: None, stream_arn: None, bytes_max: None, wait_max: Duration::ZERO };
+        let request = GetRecords { iterator, limit: None, stream_arn: None, bytes_max: None };
         let answer = self.gateway.get_records(&context(), request).await.map_err(|error| error.code)?;
         Ok(answer.next.expect("no shard here ever ends"))
     }

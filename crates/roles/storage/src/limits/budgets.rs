@@ -1,6 +1,6 @@
 //! The token buckets of a group's shards, kept by its leader (D6).
 
-use anabranch_limiter::{Consumed, Exceeded, ShardBudget, ShardLimits};
+use anabranch_limiter::{Consumed, Exceeded, Following, ShardBudget, ShardLimits};
 use anabranch_shard::ShardNo;
 use anabranch_types::Monotonic;
 use parking_lot::{Mutex, MutexGuard};
@@ -107,14 +107,14 @@ impl Budgets {
     }
 
     /// Admits one long-poll read, which does not count as a read call.
-    pub fn admit_following_read(&self, shard: ShardNo, now: Monotonic) -> Result<(), Exceeded> {
-        self.term_state.lock().budget(shard).map_or(Ok(()), |budget| budget.admit_following_read(now))
+    pub fn admit_following_read(&self, shard: ShardNo, following: Following, now: Monotonic) -> Result<(), Exceeded> {
+        self.term_state.lock().budget(shard).map_or(Ok(()), |budget| budget.admit_following_read(following, now))
     }
 
     /// Charges the bytes that a read returned. The budget may go into debt.
-    pub fn charge_read(&self, shard: ShardNo, bytes: u64, now: Monotonic) {
+    pub fn charge_read(&self, shard: ShardNo, bytes: u64, following: Option<Following>, now: Monotonic) {
         if let Some(budget) = self.term_state.lock().budget(shard) {
-            budget.charge_read_bytes(bytes, now);
+            budget.charge_read_bytes(bytes, following, now);
         }
     }
 

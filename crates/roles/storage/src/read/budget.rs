@@ -3,6 +3,7 @@
 use crate::hosted_group::HostedGroup;
 use crate::metrics;
 use anabranch_cluster::{NodeError, ReadRequest, SubscriptionRead};
+use anabranch_limiter::Following;
 use anabranch_shard::ShardNo;
 use anabranch_types::StreamUid;
 
@@ -10,18 +11,25 @@ pub(super) enum ReadBudget {
     /// The shard's read bytes and read calls.
     Polling,
     /// The shard's read bytes only.
-    LongPoll,
+    LongPoll(Following),
     /// The registered consumer's own bytes, by the limits of this stream.
     Subscription(SubscriptionRead, StreamUid),
 }
 
 impl ReadBudget {
-    pub fn of(request: &ReadRequest) -> Self {
+    pub fn of(host: &HostedGroup, request: &ReadRequest) -> Self {
         match request.subscription {
             Some(subscription) => ReadBudget::Subscription(subscription, request.shard.stream),
             None if request.wait_max.is_zero() => ReadBudget::Polling,
-            None => ReadBudget::LongPoll,
+            None if host.tip().holds(request.from) => ReadBudget::LongPoll(Following::NearTip),
+            None => ReadBudget::LongPoll(Following::Searching),
         }
+    }
+
+    /// For the pages of a feed.
+    pub fn at_tip(request: &ReadRequest) -> Self {
+        let subscription = |subscription| ReadBudget::Subscription(subscription, request.shard.stream);
+        request.subscription.map_or(ReadBudget::LongPoll(Following::AtTip), subscription)
     }
 
     /// Ensures that the shard has a budget, or that the subscription holds its consumer's slot.
@@ -30,7 +38,7 @@ impl ReadBudget {
     /// subscription continues.
     pub async fn begin(&self, host: &HostedGroup, no: ShardNo, request: &ReadRequest) -> Result<(), NodeError> {
         match self {
-            ReadBudget::Polling | ReadBudget::LongPoll => host.ensure_budgets(&[request.shard]).await,
+            ReadBudget::Polling | ReadBudget::LongPoll(_) => host.ensure_budgets(&[request.shard]).await,
             ReadBudget::Subscription(subscription, _) if subscription.begins => {
                 host.subscriptions().check(host.group().term(), no, subscription, host.monotonic())
             }
@@ -51,7 +59,9 @@ impl ReadBudget {
         let now = host.monotonic();
         match self {
             ReadBudget::Polling => host.budgets().admit_read(no, now).map_err(throttled),
-            ReadBudget::LongPoll => host.budgets().admit_following_read(no, now).map_err(throttled),
+            ReadBudget::LongPoll(following) => {
+                host.budgets().admit_following_read(no, *following, now).map_err(throttled)
+            }
             ReadBudget::Subscription(subscription, _) => host.subscriptions().admit(no, subscription.consumer, now),
         }
     }
@@ -72,7 +82,8 @@ impl ReadBudget {
     pub fn charge(&self, host: &HostedGroup, no: ShardNo, bytes: u64) -> Result<(), NodeError> {
         let now = host.monotonic();
         match self {
-            ReadBudget::Polling | ReadBudget::LongPoll => host.budgets().charge_read(no, bytes, now),
+            ReadBudget::Polling => host.budgets().charge_read(no, bytes, None, now),
+            ReadBudget::LongPoll(following) => host.budgets().charge_read(no, bytes, Some(*following), now),
             ReadBudget::Subscription(subscription, stream) => {
                 // Another subscription may have taken over while this one waited.
                 claim(host, *stream, no, subscription)?;

@@ -118,7 +118,7 @@ pub(crate) async fn poll(host: &HostedGroup, poll: FeedPoll) -> Result<Option<Fe
 impl Feed {
     async fn join(&mut self, host: &HostedGroup, id: MemberId, read: ReadRequest) -> Result<(), NodeError> {
         let no = super::shard_no(host, &host.shared(), &read)?;
-        ReadBudget::of(&read).begin(host, no, &read).await?;
+        ReadBudget::at_tip(&read).begin(host, no, &read).await?;
 
         #[cfg(feature = "planted-bugs")]
         let read = if anabranch_runtime::planted::is_planted(anabranch_runtime::planted::Bug::JoinSkipsRecords) {

@@ -108,5 +108,5 @@ fn describe(
 pub(crate) fn charge(host: &HostedGroup, request: &ReadRequest, bytes: u64) -> Result<(), NodeError> {
     host.check_leader()?;
     let no = super::shard_no(host, &host.shared(), request)?;
-    ReadBudget::of(request).charge(host, no, bytes)
+    ReadBudget::of(host, request).charge(host, no, bytes)
 }

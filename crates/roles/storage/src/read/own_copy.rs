@@ -5,18 +5,12 @@ use super::{empty_reply, scan_permits, shard_no, tiered};
 use crate::local_replica::LocalReplica;
 use crate::metrics;
 use crate::shared_state::SharedState;
-use anabranch_cluster::{Cause, NodeError, ReadReply, ReadRequest};
+use anabranch_cluster::{NodeError, ReadReply, ReadRequest};
 use anabranch_limiter::Bucket;
-use anabranch_runtime::{Pool, Share};
+use anabranch_runtime::{Grant, Pool, Share};
 use anabranch_shard::ShardNo;
 use anabranch_types::{Counter, Timestamp};
 use std::sync::Arc;
-use std::time::Duration;
-
-/// How long a read polls for memory before it is rejected. Reads do not queue for memory, so that puts get it first.
-const MEMORY_WAIT_MAX: Duration = Duration::from_millis(500);
-/// Pause between polls for memory: roughly the time it takes to send a response.
-pub(super) const MEMORY_PAUSE: Duration = Duration::from_millis(20);
 
 /// Reads what this replica has applied, without a barrier or a budget.
 pub(crate) async fn read_replica(replica: &LocalReplica, request: ReadRequest) -> Result<ReadReply, NodeError> {
@@ -34,7 +28,7 @@ pub(super) fn count_throttled(error: &NodeError) {
     }
 }
 
-/// Scans, waiting a bounded time for a permit and for memory.
+/// Scans, waiting a bounded time for a permit.
 pub(super) async fn read_own_copy(
     replica: &LocalReplica,
     shared: &Arc<SharedState>,
@@ -45,22 +39,15 @@ pub(super) async fn read_own_copy(
         return Ok(nothing);
     }
 
-    let permits = permits_for(replica, request.from);
-    let now = replica.env().now();
-    let retry_until = replica.monotonic() + MEMORY_WAIT_MAX;
-    loop {
-        // Report a saturated disk as throttling, which every client knows how to handle.
-        let busy = NodeError::Throttled { bucket: Bucket::DiskReads, retry_after: scan_permits::WAIT_MAX };
-        let permit = scan_permits::next(permits, request.shard.stream).await.ok_or(busy)?;
+    // Report a saturated disk as throttling, which every client knows how to handle.
+    let busy = NodeError::Throttled { bucket: Bucket::DiskReads, retry_after: scan_permits::WAIT_MAX };
+    let permit = scan_permits::next(permits_for(replica, request.from), request.shard.stream).await.ok_or(busy)?;
+    let scanned = scan_with_permit(replica, shared, no, request, replica.env().now(), permit).await?;
+    scanned.ok_or(NodeError::NoSuchShard { group: replica.id() })
+}
 
-        match scan_with_permit(replica, shared, no, request, now, permit).await {
-            // Not even one record fits in memory. Other responses will free some soon.
-            Err(NodeError::Unavailable(Cause::NoMemory)) if replica.monotonic() < retry_until => {
-                replica.env().sleep(MEMORY_PAUSE).await;
-            }
-            scanned => return scanned?.ok_or(NodeError::NoSuchShard { group: replica.id() }),
-        }
-    }
+pub(super) fn grant_for(replica: &LocalReplica, request: &ReadRequest) -> Grant {
+    replica.options().memory.of(request.holder()).grant_of_read()
 }
 
 pub(crate) fn permits_for(replica: &LocalReplica, from: Counter) -> &Pool {
@@ -77,7 +64,7 @@ pub(super) fn scan_in_memory(
 ) -> Option<ReadReply> {
     let caller = Arc::new(());
     let limit = ScanLimit::new(Arc::clone(&replica.env().clock), Arc::downgrade(&caller));
-    let reply = scan_held(shared, no, request, now, &replica.options().memory, limit)?;
+    let reply = scan_held(shared, no, request, now, &grant_for(replica, &request), limit)?;
     (!tiered::is_released(shared, no, request.from)).then_some(reply)
 }
 
@@ -97,12 +84,12 @@ pub(super) async fn scan_with_permit(
     let caller = Arc::new(());
     let waiting = Arc::downgrade(&caller);
     let state = Arc::clone(shared);
-    let memory = replica.options().memory.clone();
+    let grant = grant_for(replica, &request);
     let clock = Arc::clone(&replica.env().clock);
     let checks = tiered::checks_releases(replica);
     let scanned = replica.read_store(shared, move || {
         let _permit = permit;
-        let scanned = scan(&state, no, request, now, &memory, ScanLimit::new(clock, waiting));
+        let scanned = scan(&state, no, request, now, &grant, ScanLimit::new(clock, waiting));
         // The next attempt goes to the leader, which reads the tier.
         if checks && tiered::is_released(&state, no, request.from) { Err(NodeError::fetching()) } else { scanned }
     });

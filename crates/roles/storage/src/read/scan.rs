@@ -6,7 +6,7 @@ use super::{corrupt_range, ends_below};
 use crate::error::{corrupt, store_failed};
 use crate::shared_state::SharedState;
 use anabranch_cluster::{NodeError, ReadReply, ReadRequest};
-use anabranch_runtime::{BudgetExhausted, Clock, MemoryBudget};
+use anabranch_runtime::{BudgetExhausted, Clock, Grant};
 use anabranch_shard::{ChunkError, ChunkKey, ReadPlan, ReadStep, ShardNo, TimeSearch};
 use anabranch_store::{Direction, Family, Store, StoreError};
 use anabranch_types::{CheckedChunk, Counter, Monotonic, Timestamp};
@@ -62,9 +62,14 @@ pub(super) struct Found {
 }
 
 impl Found {
-    pub fn new(memory: &MemoryBudget, request: &ReadRequest, from: Counter) -> Self {
-        Found { records: Collected::new(memory.of(request.holder())), count: 0, bytes: 0, passed: from, stopped: None }
+    pub fn new(grant: &Grant, from: Counter) -> Self {
+        Found { records: Collected::new(grant.clone()), count: 0, bytes: 0, passed: from, stopped: None }
     }
+}
+
+/// Reserves the memory for the reply to `request`, and limits that to what it gets.
+pub(super) fn within(grant: &Grant, request: ReadRequest) -> ReadRequest {
+    ReadRequest { bytes_max: grant.reserve(request.bytes_max, request.wait_max.is_zero()), ..request }
 }
 
 pub(super) enum Stopped {
@@ -81,7 +86,7 @@ pub(super) fn scan(
     no: ShardNo,
     request: ReadRequest,
     now: Timestamp,
-    memory: &MemoryBudget,
+    grant: &Grant,
     limit: ScanLimit,
 ) -> Result<Option<ReadReply>, NodeError> {
     // Read before the store, so that everything below it is already stored.
@@ -96,8 +101,8 @@ pub(super) fn scan(
     let sealed = ends_below(shard, published);
     drop(state);
 
-    let mut found = Found::new(memory, &request, from);
-    Scan { plan, request, published, limit }.read_buckets(&*shared.store, &mut found)?;
+    let mut found = Found::new(grant, from);
+    Scan { plan, request: within(grant, request), published, limit }.read_buckets(&*shared.store, &mut found)?;
     into_reply(found, &request, published, sealed, now).map(Some)
 }
 
@@ -107,7 +112,7 @@ pub(super) fn scan_held(
     no: ShardNo,
     request: ReadRequest,
     now: Timestamp,
-    memory: &MemoryBudget,
+    grant: &Grant,
     limit: ScanLimit,
 ) -> Option<ReadReply> {
     // Read before the store, so that everything below it is already stored.
@@ -117,12 +122,13 @@ pub(super) fn scan_held(
     if bytes_from(&shard.extents, request.from).min(request.bytes_max) > HELD_BYTES_MAX as u64 {
         return None;
     }
-    let scan = Scan { plan: state.read_plan(no, request.from)?, request, published, limit };
+    let plan = state.read_plan(no, request.from)?;
     let sealed = ends_below(shard, published);
     drop(state);
 
+    let scan = Scan { plan, request: within(grant, request), published, limit };
     let [step] = &scan.plan.steps[..] else { return None };
-    let mut found = Found::new(memory, &request, request.from);
+    let mut found = Found::new(grant, request.from);
     let mut visited_bytes = 0;
     let is_held = shared.store.scan_held(Family::Bucket(step.bucket.0), &step.from, &step.to, &mut |key, value| {
         // The size above is only an estimate.
@@ -142,7 +148,7 @@ fn into_reply(
     sealed: bool,
     now: Timestamp,
 ) -> Result<ReadReply, NodeError> {
-    let records = found.records.finish();
+    let records = found.records.finish(found.stopped.is_some() && found.count < request.records_max);
     debug_assert!(records.last().is_none_or(|last| last.counter < published), "only published records are read (I5)");
     debug_assert!(records.last().is_none_or(|last| last.counter >= request.from), "a read never moves back (I5)");
     let next = records.last().map_or(found.passed, |record| record.counter.next()).max(request.from);

@@ -1,7 +1,7 @@
 //! Reads the records whose local copy was released.
 
-use super::own_copy::{MEMORY_PAUSE, count_throttled, read_own_copy};
-use super::scan::{Found, Scan, ScanLimit, Stopped};
+use super::own_copy::{count_throttled, grant_for, read_own_copy};
+use super::scan::{Found, Scan, ScanLimit, Stopped, within};
 use super::{empty_reply, replicas, shard_no};
 use crate::error::unknown;
 use crate::local_replica::LocalReplica;
@@ -102,10 +102,12 @@ async fn read(
         }));
     }
 
-    let mut copied = Copied { found: Found::new(&replica.options().memory, &request, request.from), is_whole: true };
+    let grant = grant_for(replica, &request);
+    let mut copied = Copied { found: Found::new(&grant, request.from), is_whole: true };
     let mut fetched =
         first.page(replica.for_tier(), need(&request, &copied.found, wait), ends_at.saturating_sub(now())).await?;
     let ends_at = ends_at.min(now() + FILL_TIME);
+    let request = within(&grant, request);
     loop {
         copied = copied.add(replica, shared, no, request, fetched).await?;
         let found = &copied.found;
@@ -117,14 +119,11 @@ async fn read(
         fetched = page;
     }
 
-    let Found { records, passed, stopped, .. } = copied.found;
-    let records = records.finish();
+    let Found { records, passed, stopped, count, .. } = copied.found;
+    let records = records.finish(stopped.is_some() && count < request.records_max);
     let next = records.last().filter(|_| !copied.is_whole).map_or(passed, |record| record.counter.next());
     match stopped.filter(|_| records.is_empty()) {
-        Some(Stopped::NoMemory(_)) => {
-            replica.env().sleep(MEMORY_PAUSE.min(wait)).await;
-            return Err(NodeError::fetching());
-        }
+        Some(Stopped::NoMemory(spent)) => return Err(spent.into()),
         Some(Stopped::Corrupt(reason)) => return Err(NodeError::unreadable_object(&reason)),
         Some(Stopped::Full | Stopped::Late) | None => {}
     }

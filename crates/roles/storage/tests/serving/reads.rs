@@ -236,20 +236,6 @@ async fn records_before_corruption_are_returned_and_the_next_read_fails() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_read_waits_for_memory_that_other_responses_release() {
-    let dir = tempfile::tempdir().unwrap();
-    let world = World::fresh(dir.path()).await;
-    world.put(1, FIRST, &["a"]).await;
-    let others = world.budget.charge(READ_MEMORY_BYTES).unwrap();
-    let released = async {
-        world.env.sleep(Duration::from_millis(300)).await;
-        drop(others);
-    };
-    let (texts, ()) = tokio::join!(world.texts(FIRST), released);
-    assert_eq!(texts, ["a"]);
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_long_poll_waits_until_its_shard_has_new_records() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;

@@ -146,6 +146,7 @@ fn name(holder: &Holder, map: &ShardMap) -> String {
         Holder::User(user) => format!("user {}", user.escape_debug()),
         Holder::Claimed(user) => format!("claimed user {}", user.escape_debug()),
         Holder::Anonymous => "clients without credentials".to_owned(),
+        Holder::Clients(clients) => name(&clients.0, map),
     }
 }
 

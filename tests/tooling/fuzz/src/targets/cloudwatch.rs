@@ -77,7 +77,7 @@ pub fn requests(bytes: &[u8]) {
         numbering: anabranch_api::Numbering::None,
         spans: std::collections::BTreeMap::new(),
         stream_uid: None,
-        send_window: None,
+        outflow: None,
     };
     let (body, memory) = (Bytes::copy_from_slice(input.rest()), MemoryBudget::new(256 << 20));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();

@@ -144,8 +144,7 @@ mod tests {
             millis_behind_latest: u64::MAX,
             child_shards: Vec::new(),
             trimmed: None,
-            holder: anabranch_types::Holder::Anonymous,
-            turn: None,
+            grant: None,
         };
         let expected = response_bytes(&slice);
         let response = encode(slice);
@@ -161,8 +160,7 @@ mod tests {
             millis_behind_latest: 0,
             child_shards: Vec::new(),
             trimmed: None,
-            holder: anabranch_types::Holder::Anonymous,
-            turn: None,
+            grant: None,
         };
         let json: serde_json::Value = serde_json::from_slice(&encode(slice)).expect("json");
         assert_eq!(json["Records"][0]["PartitionKey"], "\"\\\n\u{1}");

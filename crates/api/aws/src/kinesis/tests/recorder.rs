@@ -36,7 +36,7 @@ pub fn context() -> RequestContext {
         numbering: anabranch_api::Numbering::None,
         spans: std::collections::BTreeMap::new(),
         stream_uid: None,
-        send_window: None,
+        outflow: None,
     }
 }
 
@@ -71,7 +71,7 @@ pub async fn response(operation: Operation, body: Value) -> String {
 pub async fn serve_encoded(service: &FakeKinesis, operation: Operation, body: Encoded) -> Result<Encoded, ApiError> {
     let encoding = body.encoding;
     let bytes = match dispatch(service, &context(), operation, body).await? {
-        Output::Buffered(bytes) | Output::Page(bytes, _) => bytes,
+        Output::Buffered(bytes) | Output::Page(bytes) => bytes,
         // Its events are in `tests/event_streams.rs`.
         Output::Events(_) => Bytes::new(),
     };
@@ -216,8 +216,7 @@ fn respond_about_records(fake: &FakeKinesis) {
             millis_behind_latest: 7,
             child_shards: if ended { vec![child] } else { Vec::new() },
             trimmed: None,
-            holder: anabranch_types::Holder::Anonymous,
-            turn: None,
+            grant: None,
         })
     });
 }

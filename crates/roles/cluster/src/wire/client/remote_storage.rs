@@ -23,10 +23,12 @@ use anabranch_catalog::Ending;
 use anabranch_proto::peer::v1 as proto;
 use anabranch_proto::peer::v1::read_reply::Outcome;
 use anabranch_proto::peer::v1::storage_calls_server::SERVICE_NAME;
+use anabranch_runtime::{Grant, response_cost};
 use anabranch_types::{Counter, GroupId, NodeId, RecordMark, ReplicaId, ShardId, StreamUid};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use prost::Message;
+use std::pin::pin;
 use std::sync::Arc;
 
 /// Calls the storage role of one node. A call without a reply fails with [`NodeError::NotLeader`] if it was certainly
@@ -65,52 +67,40 @@ impl RemoteStorage {
         method: &'static str,
         request: ReadRequest,
         encode: impl FnOnce(ReadRequest) -> Q,
-        decode: impl FnOnce(proto::ReadReply, &MessageCharge) -> Decoded<T>,
+        decode: impl FnOnce(proto::ReadReply, &Grant) -> Decoded<T>,
     ) -> Result<T, NodeError> {
-        let memory = self.links.common.options.memory.of(request.holder());
+        let grant = self.links.common.options.memory.of(request.holder()).grant_of_read();
         let link = self.links.link(self.node);
         let waits = !request.wait_max.is_zero();
 
-        // Expect the reply's size until it arrives. Long polls are exempt, because they may wait a long time.
-        let expected = if waits {
-            None
-        } else {
-            let wanted = usize::try_from(request.bytes_max).unwrap_or(usize::MAX).min(link.read_size.bytes_max());
-            Some(memory.expect_response(wanted, READ_BYTES_LEAST)?)
-        };
-        let bytes_max = expected.as_ref().map_or(request.bytes_max, |answer| answer.bytes() as u64);
+        let wanted = if waits { request.bytes_max } else { request.bytes_max.min(link.read_size.bytes_max() as u64) };
+        // A read at the tip may wait a long time, so it is charged only as it arrives.
+        let bytes_max = if waits && grant.is_empty() { wanted } else { grant.reserve(wanted, !waits) };
         let message = encode(ReadRequest { bytes_max, ..request });
-
-        // Charge bytes only as they arrive, so that a silent group holds no memory.
-        let charge = MessageCharge::new(memory.open());
-        let call = RoleCall { charge: Some(charge.clone()), ..self.prepare(method, request.group, message)? };
+        let charge = Some(MessageCharge::Granted(grant.clone()));
+        let call = RoleCall { charge, ..self.prepare(method, request.group, message)? };
 
         let lane = if waits { &link.held_reads } else { &link.reads };
-        let timed = expected.as_ref().map(|response| link.read_size.begin(response.bytes()));
-
+        let timed = (!waits).then(|| link.read_size.begin(bytes_max as usize));
         let read = |reply: proto::ReadReply| {
             if let Some(timed) = timed {
                 timed.finish(reply.encoded_len());
             }
-            if let (Some(expected), Some(Outcome::Records(records))) = (&expected, &reply.outcome)
-                && records.millis_behind_latest > 0
-            {
-                expected.note_cut();
-            }
-            decode(reply, &charge)
+            decode(reply, &grant)
         };
-        call.run(lane, read).await
+        grant.awaiting(pin!(call.run(lane, read))).await
     }
 }
 
-/// The smallest size that a read shrinks to when memory is short. Below this it is rejected.
-const READ_BYTES_LEAST: usize = 64 << 10;
-
-/// Decodes a reply whose records keep its charge alive.
-fn charged(reply: proto::ReadReply, charge: &MessageCharge) -> Decoded<ReadReply> {
+/// Decodes a reply whose expanded records must fit in `grant`.
+fn charged(reply: proto::ReadReply, grant: &Grant) -> Decoded<ReadReply> {
     Ok(codec::read_reply_in(reply)?.and_then(|mut reply| {
-        let held = charge.hold_records(&mut reply.records);
-        held.map(|()| reply).map_err(NodeError::from)
+        grant.cover(response_cost(reply.records.plain_bytes()))?;
+        grant.pass_to(&mut reply.records);
+        if reply.millis_behind_latest > 0 {
+            grant.note_cut();
+        }
+        Ok(reply)
     }))
 }
 
@@ -140,9 +130,9 @@ impl StorageNode for RemoteStorage {
 
     fn read_or_refer(&self, request: ReadRequest, follower: NodeId) -> BoxFuture<'_, Result<LeaderRead, NodeError>> {
         let encode = move |request| proto::ReadRequest { follower_node: Some(follower.0), ..codec::read_out(request) };
-        let decode = |reply: proto::ReadReply, charge: &MessageCharge| match reply.outcome {
+        let decode = |reply: proto::ReadReply, grant: &Grant| match reply.outcome {
             Some(Outcome::Referral(_)) => codec::leader_read_in(reply),
-            _ => Ok(charged(reply, charge)?.map(LeaderRead::Served)),
+            _ => Ok(charged(reply, grant)?.map(LeaderRead::Served)),
         };
         Box::pin(self.call_read("Read", request, encode, decode))
     }
@@ -169,10 +159,10 @@ impl StorageNode for RemoteStorage {
 
     fn read_replica(&self, request: ReadRequest) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
         Box::pin(async move {
-            let charge = MessageCharge::new(self.links.common.options.memory.of(request.holder()).open());
+            let grant = self.links.common.options.memory.of(request.holder()).grant_of_read();
             let mut call = self.prepare("ReadReplica", request.group, codec::read_out(request))?;
-            call.charge = Some(charge.clone());
-            call.run(&self.links.link(self.node).reads, |reply| charged(reply, &charge)).await
+            call.charge = Some(MessageCharge::Granted(grant.clone()));
+            call.run(&self.links.link(self.node).reads, |reply| charged(reply, &grant)).await
         })
     }
 

@@ -4,7 +4,7 @@
 
 use super::page::{Claim, Page, SharedPage};
 use anabranch_cluster::{FeedId, FeedPage, FeedPoll, FeedReply, MemberId, ReadRequest};
-use anabranch_runtime::{MemoryBudget, response_cost};
+use anabranch_runtime::MemoryBudget;
 use anabranch_types::{Counter, Monotonic};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -166,11 +166,8 @@ impl Member {
     /// Returns whether it has queued the page and has space for another.
     fn push(&mut self, page: &Arc<SharedPage>, is_shared: bool, now: Monotonic) -> bool {
         debug_assert!(!self.is_dismissed, "a dismissed member gets no later page");
-        if self.memory.is_short() {
-            return false;
-        }
-        let Ok(charge) = self.memory.charge(response_cost(page.reply.records.plain_bytes())) else { return false };
-        self.queue.push_back((Claim { page: Arc::clone(page), charge: Arc::new(charge), is_shared }, now));
+        let Some(grant) = self.memory.try_grant(page.reply.records.plain_bytes()) else { return false };
+        self.queue.push_back((Claim { page: Arc::clone(page), grant, is_shared }, now));
 
         let bytes: u64 = self.queue.iter().map(|(claim, _)| claim.page.reply.records.counted_bytes()).sum();
         self.queue.len() < QUEUED_PAGES_MAX && bytes <= self.read.bytes_max

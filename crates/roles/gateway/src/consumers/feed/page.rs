@@ -2,7 +2,7 @@
 
 use anabranch_api::EncodedEvent;
 use anabranch_cluster::ReadReply;
-use anabranch_runtime::Charge;
+use anabranch_runtime::Grant;
 use anabranch_types::{ChunkList, Chunks, Counter, InvalidChunk};
 use bytes::Bytes;
 use std::sync::{Arc, OnceLock};
@@ -29,7 +29,7 @@ impl SharedPage {
 /// A reader's claim to a shared page.
 pub(super) struct Claim {
     pub page: Arc<SharedPage>,
-    pub charge: Arc<Charge>,
+    pub grant: Grant,
     /// Whether other readers got the page too.
     pub is_shared: bool,
 }
@@ -39,32 +39,28 @@ pub(crate) struct Page {
     /// Without the records of `claims`.
     reply: ReadReply,
     claims: Vec<Claim>,
-}
-
-impl From<ReadReply> for Page {
-    fn from(reply: ReadReply) -> Self {
-        Page { reply, claims: Vec::new() }
-    }
+    /// It covers all records.
+    pub grant: Option<Grant>,
 }
 
 impl Page {
+    pub fn granted(reply: ReadReply, grant: Grant) -> Self {
+        Page { reply, claims: Vec::new(), grant: Some(grant) }
+    }
+
     pub(super) fn of(claims: Vec<Claim>, next: Counter, millis_behind_latest: u64) -> Self {
         let reply = ReadReply { records: Chunks::default(), next, millis_behind_latest, ended: false, trimmed: None };
-        Page { reply, claims }
+        let grant = claims.split_first().map(|(first, others)| {
+            others.iter().for_each(|claim| first.grant.absorb(&claim.grant));
+            first.grant.clone()
+        });
+        Page { reply, claims, grant }
     }
 
-    pub fn empty(next: Counter, millis_behind_latest: u64) -> Self {
-        Page::of(Vec::new(), next, millis_behind_latest)
-    }
-
-    pub fn millis_behind_latest(&self) -> u64 {
-        self.reply.millis_behind_latest
-    }
-
-    /// Its expanded size, if it has exactly one record.
-    pub fn single_record_bytes(&self) -> Option<usize> {
+    /// Its expanded size, if it has exactly one record. Otherwise 0.
+    pub fn single_record_bytes(&self) -> usize {
         let parts = || self.claims.iter().map(|claim| &claim.page.reply.records).chain([&self.reply.records]);
-        (parts().map(Chunks::len).sum::<usize>() == 1).then(|| parts().map(Chunks::plain_bytes).sum())
+        if parts().map(Chunks::len).sum::<usize>() == 1 { parts().map(Chunks::plain_bytes).sum() } else { 0 }
     }
 
     pub(super) fn count_served(&self) {
@@ -75,16 +71,16 @@ impl Page {
 
     pub fn into_reply(mut self) -> ReadReply {
         for claim in &self.claims {
-            append(&mut self.reply, claim.page.reply.records.clone(), &claim.charge);
+            append(&mut self.reply, claim.page.reply.records.clone());
         }
         self.reply
     }
 
     /// Expands shared records once for all their readers. Those with an equal reply also get common messages.
     pub fn into_parts(mut self) -> Result<(ReadReply, Option<Arc<EncodedEvent>>), InvalidChunk> {
-        for Claim { page, charge, .. } in &self.claims {
+        for Claim { page, .. } in &self.claims {
             let expanded = page.expanded.get_or_init(|| page.reply.records.clone().expand());
-            append(&mut self.reply, expanded.clone()?, charge);
+            append(&mut self.reply, expanded.clone()?);
         }
         let encoded = match &self.claims[..] {
             [Claim { page, is_shared: true, .. }] if self.reply.millis_behind_latest == 0 => {
@@ -96,8 +92,7 @@ impl Page {
     }
 }
 
-fn append(reply: &mut ReadReply, mut records: Chunks, charge: &Arc<Charge>) {
-    records.hold_with(|| Arc::clone(charge));
+fn append(reply: &mut ReadReply, mut records: Chunks) {
     if !reply.records.is_empty() {
         let mut lists = std::mem::take(&mut reply.records).into_lists();
         lists.extend(records.into_lists());

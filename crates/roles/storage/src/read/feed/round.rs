@@ -53,7 +53,7 @@ impl<'a> Round<'a> {
             let count = waiting.len();
             let mut served = Vec::new();
             for member in waiting.extract_if(.., |member| member.advance(request.from, &found)) {
-                let is_charged = ReadBudget::of(&member.read).try_charge(self.host, no, bytes);
+                let is_charged = ReadBudget::at_tip(&member.read).try_charge(self.host, no, bytes);
                 if is_charged && !found.records.is_empty() {
                     served.push(member.id);
                 }

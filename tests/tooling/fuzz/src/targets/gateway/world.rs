@@ -65,7 +65,7 @@ impl World {
     /// Calls GetRecords.
     pub async fn read(&self, iterator: &str) -> Result<GetRecordsOutput, ApiError> {
         let iterator = ShardIterator(iterator.to_owned());
-        let read = GetRecords { iterator, limit: None, stream_arn: None, bytes_max: None, wait_max: Duration::ZERO };
+        let read = GetRecords { iterator, limit: None, stream_arn: None, bytes_max: None };
         self.gateway.get_records(&of_default_account(), read).await
     }
 

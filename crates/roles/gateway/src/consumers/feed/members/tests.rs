@@ -191,10 +191,11 @@ fn each_member_pays_for_a_shared_page_until_it_is_sent_or_stale() {
     members.receive(FeedReply { pages, ..FeedReply::empty(0) }, Monotonic::ZERO);
 
     let taken = members.take(ids[0], &request(0), Monotonic::from_millis(300), Waker::noop());
-    let Poll::Ready(Some(taken)) = taken else { panic!("a page is queued") };
+    let Poll::Ready(Some(mut taken)) = taken else { panic!("a page is queued") };
+    let grant = taken.grant.take();
     let reply = taken.into_reply();
     assert_eq!((reply.millis_behind_latest, are_charged()), (300, [true, true]));
-    drop(reply);
+    drop(grant);
     assert_eq!(are_charged(), [false, true]);
 
     members.next_poll(FeedId(1));
