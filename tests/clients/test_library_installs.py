@@ -81,7 +81,7 @@ def a_wheel_with_its_oldest_dependencies_runs_the_programs_of_the_guide_and_the_
     assert "returns" in shell('venv/bin/python create.py; "$ANABRANCH_BIN" stream ls')
 
 
-@pytest.mark.skipif(not shutil.which("go"), reason="go is missing: install Go 1.26 or newer")
+@pytest.mark.skipif(not shutil.which("go"), reason="go is missing: install Go 1.27 or newer")
 def a_new_go_module_runs_the_guides_program_also_with_stubs_of_another_version(shell, folder):
     (folder / "main.go").write_text(_block("go", "Go"))
     assert shell(_block("sh", "Go")) == _block("text", "Python")

@@ -1228,12 +1228,12 @@ type ProduceBatch struct {
 	Writers []*ProduceWriter `protobuf:"bytes,4,rep,name=writers,proto3" json:"writers,omitempty"`
 	// Replaces `records` once a response has set `packed`. It is 1 to 5,000 records, one after the other. Each has:
 	//
-	//	flags              1 byte: the sum of 1, 2 and 4 for the next three fields, if they are present
-	//	explicit hash key  16 bytes, big-endian
-	//	writer_number      varint
-	//	writer_index       varint
-	//	partition key      its length in bytes as a varint, then UTF-8
-	//	data               its length as a varint, then the bytes
+	//   flags              1 byte: the sum of 1, 2 and 4 for the next three fields, if they are present
+	//   explicit hash key  16 bytes, big-endian
+	//   writer_number      varint
+	//   writer_index       varint
+	//   partition key      its length in bytes as a varint, then UTF-8
+	//   data               its length as a varint, then the bytes
 	//
 	// Varints are those of protobuf. The fields mean the same as in ProduceRecord and PutEntry.
 	PackedRecords []byte `protobuf:"bytes,5,opt,name=packed_records,json=packedRecords,proto3" json:"packed_records,omitempty"`
@@ -1999,9 +1999,9 @@ type FollowResponse struct {
 	// The records in packed form, instead of `records`. Only if the call has the metadata `anabranch-packed`. Such a call
 	// must still handle `records`, which older servers and encrypted streams use.
 	//
-	//	chunks: one chunk after another
-	//	chunk:  first counter u64 | arrival ms u64 | version u8 = 1 | flags u8 = 0 | record count u16 | length u32 | records
-	//	record: key length varint | partition key | data length varint | data
+	//   chunks: one chunk after another
+	//   chunk:  first counter u64 | arrival ms u64 | version u8 = 1 | flags u8 = 0 | record count u16 | length u32 | records
+	//   record: key length varint | partition key | data length varint | data
 	//
 	// Integers are big-endian, and varints are those of protobuf. The length is that of the chunk's records. They have
 	// consecutive counters, and share the arrival time in milliseconds since 1970.

@@ -21,7 +21,7 @@ ADMIN = {"AWS_ACCESS_KEY_ID": "admin", "AWS_SECRET_ACCESS_KEY": "admin"}
 
 
 def _go(folder, *arguments, **variables):
-    go = shutil.which("go") or pytest.skip("go is missing: install Go 1.26 or newer")
+    go = shutil.which("go") or pytest.skip("go is missing: install Go 1.27 or newer")
     return programs.run(go, "-C", folder, *arguments, env=os.environ | variables)
 
 

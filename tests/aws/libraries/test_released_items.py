@@ -25,7 +25,7 @@ DESCRIBE = {
 
 def _describe(language, clients=CLIENTS):
     if language == "go" and not shutil.which("go"):
-        pytest.skip("go is missing: install Go 1.26 or newer")
+        pytest.skip("go is missing: install Go 1.27 or newer")
     return subprocess.check_output(DESCRIBE[language], cwd=clients / language, text=True)
 
 

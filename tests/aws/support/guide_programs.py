@@ -16,7 +16,7 @@ def program(language: str, heading: str) -> str:
 
 def build_go(text: str, folder: Path) -> Path:
     """Builds it with the library of this checkout."""
-    go = shutil.which("go") or pytest.skip("go is missing: install Go 1.26 or newer")
+    go = shutil.which("go") or pytest.skip("go is missing: install Go 1.27 or newer")
     library = ROOT / "clients/go"
     module = (library / "go.mod").read_text().replace("module anabranch", "module service")
     (folder / "go.mod").write_text(f"{module}\nrequire anabranch v0.0.0\nreplace anabranch => {library}\n")
