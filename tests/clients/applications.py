@@ -28,7 +28,7 @@ JVM_OPTIONS = [
     "-XX:-UsePerfData",
     "-Xmx256m",
 ]
-KCLPY = "amazon_kclpy-3.2.0"
+KCLPY = "amazon_kclpy-3.2.1"
 
 
 def _maven_project(name, tools=(), builds=()):
