@@ -4,7 +4,7 @@
 #   docker build --file deploy/Dockerfile --tag anabranch:0.8.0 --build-arg BINARY=prebuilt DIR
 
 # Compiles the binary.
-ARG BUILD_IMAGE=rust:1.95-bookworm
+ARG BUILD_IMAGE=rust:1.100-bookworm
 # Supplies the shared libraries and the trusted certificates. Its C library must be as new as the binary's.
 ARG BASE_IMAGE=buildpack-deps:bookworm-curl
 # The stage that supplies the binary: compiled, prebuilt or archives.

@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 120
     # As root on Debian, xtask installs the missing packages.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The tests mount small disks, and need an init process that reaps orphans.
       options: --privileged --init --shm-size 1g
     steps:
@@ -28,14 +28,18 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v7
         with:
-          node-version: 22
+          node-version: 26
       - uses: actions/setup-go@v6
         with:
-          go-version: stable
+          go-version: "1.27"
           cache: false
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
+      # Debian's Python is too old.
+      - run: |
+          micromamba create --yes --prefix "$RUNNER_TEMP/python" --channel conda-forge "python=$(cat .python-version)"
+          echo "$RUNNER_TEMP/python/bin" >>"$GITHUB_PATH"
       - uses: actions/cache@v6
         with:
           path: ~/.cache/anabranch/target

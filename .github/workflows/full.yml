@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 360
     # As root on Debian, xtask installs the missing packages.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The tests mount disks on new loop devices, and need an init process that reaps orphans.
       options: --privileged --init --volume /dev:/dev
     steps:
@@ -30,14 +30,19 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v7
         with:
-          node-version: 22
+          node-version: 26
       - uses: actions/setup-go@v6
         with:
-          go-version: stable
+          go-version: "1.27"
           cache: false
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
+      # Debian's Python, JDK and Maven are too old.
+      - run: |
+          micromamba create --yes --prefix "$RUNNER_TEMP/tools" --channel conda-forge \
+            "python=$(cat .python-version)" openjdk=25 maven
+          echo "$RUNNER_TEMP/tools/bin" >>"$GITHUB_PATH"
       # Git rejects a checkout that belongs to another user.
       - run: chown root . .git
       - run: rustup component add clippy

@@ -10,7 +10,7 @@ permissions:
   packages: write
 
 env:
-  RUSTUP_TOOLCHAIN: "1.95"
+  RUSTUP_TOOLCHAIN: "1.100"
   # GitHub's container registry, which accepts the workflow's own token.
   REGISTRY: ghcr.io
 

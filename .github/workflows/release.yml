@@ -10,7 +10,7 @@ permissions:
   contents: read
 
 env:
-  RUSTUP_TOOLCHAIN: "1.95"
+  RUSTUP_TOOLCHAIN: "1.100"
 
 jobs:
   check:
@@ -33,6 +33,8 @@ jobs:
         with:
           persist-credentials: false
       - uses: azure/setup-helm@v5
+      # It reads .python-version.
+      - uses: actions/setup-python@v6
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - run: cargo xtask release build
       - uses: actions/upload-artifact@v7
@@ -49,6 +51,8 @@ jobs:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
+      # It reads .python-version.
+      - uses: actions/setup-python@v6
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - run: cargo xtask release build
       - uses: actions/upload-artifact@v7

@@ -1,6 +1,6 @@
 # Compiles the Linux binary of `cargo xtask release build`. AlmaLinux 8 has glibc 2.28, and its GCC toolset links the
 # newer parts of the C++ library statically.
-FROM rust:1.95-slim-bookworm AS toolchain
+FROM rust:1.100-slim-bookworm AS toolchain
 RUN rustup component add llvm-tools
 
 FROM almalinux:8 AS compiled
