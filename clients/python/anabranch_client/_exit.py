@@ -1,8 +1,8 @@
 """Sends the buffered records at a normal exit, also in the child processes that skip `atexit`."""
 
 import atexit
+import functools
 import sys
-import threading
 from typing import Any
 
 from ._client import is_forked
@@ -11,9 +11,12 @@ from ._errors import log
 from ._outbox import Outbox
 
 _INTERRUPTED_SECONDS = 5
-_LAST_THREAD = "anabranch-exit"
+# The ids of `sys.monitoring` that Python has not assigned to a kind of tool.
+_TOOL_IDS = (3, 4)
 
 _outboxes: set[Outbox] = set()
+# The exception that has ended this child of `multiprocessing`.
+_child_failure: BaseException | None = None
 
 
 def seconds_to_send(cause: BaseException | None) -> float | None:
@@ -30,12 +33,8 @@ def watch(outbox: Outbox) -> None:
     _outboxes.add(outbox)
     # A child forgets the finalizers of its parent, so this cannot happen at the import.
     if (multiprocessing := sys.modules.get("multiprocessing")) and multiprocessing.parent_process():
-        util = sys.modules["multiprocessing.util"]
-        if util.is_exiting():
-            _send_after_threads()
-        else:
-            util.Finalize(None, _send_buffers, exitpriority=1)
-            util.Finalize(None, _send_after_threads, exitpriority=0)
+        sys.modules["multiprocessing.util"].Finalize(None, _send_buffers, exitpriority=1)
+        _watch_child_failure()
     if celery_signals := sys.modules.get("celery.signals"):
         celery_signals.worker_process_shutdown.connect(_send_buffers)
 
@@ -44,28 +43,30 @@ def forget(outbox: Outbox) -> None:
     _outboxes.discard(outbox)
 
 
-def _send_after_threads() -> None:
-    """A child of `multiprocessing` waits for its threads only after its finalizers, and they may still put."""
+@functools.cache
+def _watch_child_failure() -> None:
+    """`multiprocessing` discards a child's exception before its finalizers. The event slows no other function."""
 
-    def running() -> list[threading.Thread]:
-        threads = (thread for thread in threading.enumerate() if thread is not threading.main_thread())
-        return [thread for thread in threads if thread.is_alive() and not thread.daemon and thread.name != _LAST_THREAD]
+    def remember(_code: object, _offset: int, exception: BaseException) -> None:
+        global _child_failure
+        _child_failure = exception
 
-    def send() -> None:
-        while threads := running():
-            threads[0].join()
-        _send_buffers()
-
-    if running():
-        threading.Thread(target=send, name=_LAST_THREAD, daemon=False).start()
+    monitoring = sys.monitoring
+    run = getattr(sys.modules["multiprocessing"].current_process().run, "__code__", None)
+    tool = next((tool for tool in _TOOL_IDS if monitoring.get_tool(tool) is None), None)
+    if run and tool:
+        monitoring.use_tool_id(tool, "anabranch_client")
+        monitoring.register_callback(tool, monitoring.events.PY_UNWIND, remember)
+        monitoring.set_local_events(tool, run, monitoring.events.PY_UNWIND)
 
 
 # Registered at the import, so that it runs after the application's handlers. It closes nothing, in case one still follows.
 @atexit.register
 def _send_buffers(**_: Any) -> None:
     outboxes = [] if is_forked() else list(_outboxes)
-    # A child of `multiprocessing` is still handling its exception. An interactive session has survived its last one.
-    seconds = seconds_to_send(sys.exception() or (None if hasattr(sys, "ps1") else getattr(sys, "last_value", None)))
+    # An interactive session has survived its last exception.
+    unhandled = None if hasattr(sys, "ps1") else getattr(sys, "last_exc", None)
+    seconds = seconds_to_send(sys.exception() or _child_failure or unhandled)
     deadline = None if seconds is None else now() + seconds
     try:
         # The second pass sends the records that callbacks have put. A daemon thread could put for ever.

@@ -23,13 +23,14 @@ if __name__ == "__main__":
     child.start()
     child.join()
 """
-# The main thread of a child counts as ended once its finalizers have run.
+# The main thread of a child counts as ended once its target has returned.
 IN_LATE_THREAD = """
 import threading
 def put_all(put=put_all):
     {}
     threading.Thread(target=lambda: (threading.main_thread().join(), put())).start()
 """
+INTERRUPTED = "def put_all(put=put_all): put(); raise KeyboardInterrupt"
 EXITS = {
     "main": "put_all()",
     "atexit": "import atexit; atexit.register(put_all)",
@@ -190,7 +191,7 @@ def a_process_sends_its_buffer_at_a_normal_exit(stream, tmp_path, kind):
     assert "records" not in log
 
 
-def a_child_sends_what_a_thread_adds_to_a_used_producer_after_the_finalizers(stream, tmp_path):
+def a_child_sends_what_a_thread_adds_to_a_used_producer_after_the_main_thread(stream, tmp_path):
     _run(stream, tmp_path, START + IN_LATE_THREAD.format("producer.put('key', b'early')") + IN_CHILD.format("fork"))
     assert list(stream.stored().values()) == [b"early", *ALL]
 
@@ -215,9 +216,10 @@ Producer("absent", linger=3600).put("key", b"").add_done_callback(lambda _: prod
     [
         # An import during the exit makes Python forget the signal.
         ("put_all(); raise KeyboardInterrupt", [-signal.SIGINT, 1]),
-        ("def put_all(put=put_all): put(); raise KeyboardInterrupt" + EXITS["fork"], [0]),
+        (INTERRUPTED + EXITS["fork"], [0]),
+        (INTERRUPTED + EXITS["spawn"], [0]),
     ],
-    ids=["main", "fork"],
+    ids=["main", "fork", "spawn"],
 )
 def an_interrupted_process_does_not_wait_for_the_retry_time(stream, tmp_path, text, codes):
     _, log = _run(stream, tmp_path, START + UNREACHABLE + text, codes)
