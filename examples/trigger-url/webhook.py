@@ -13,7 +13,7 @@ def ship(records: list[dict[str, Any]]) -> list[dict[str, str]]:
         try:
             order = json.loads(base64.b64decode(record["kinesis"]["data"]))
             print(f"shipped to {order['customer']}", flush=True)
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             return [{"itemIdentifier": record["kinesis"]["sequenceNumber"]}]
     return []
 

@@ -40,7 +40,7 @@ def unpack(data: bytes, shard_id: str, number: str, list_shards: ListShards) -> 
                 if not re.fullmatch("[0-9]{1,64}", explicit) or int(explicit) >> 128:
                     return None
             parts.append((index, keys[part.partition_key_index], part.data))
-    except (DecodeError, IndexError):
+    except DecodeError, IndexError:
         return None
     return [] if parts and _is_resent(aggregate, shard_id, number, list_shards) else parts
 

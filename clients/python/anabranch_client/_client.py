@@ -24,15 +24,13 @@ _OPTIONS = [
     ("grpc.keepalive_timeout_ms", 5_000),
     ("grpc.http2.ping_timeout_ms", 5_000),
     ("grpc.http2.max_pings_without_data", 0),
+    # gRPC's probe of the bandwidth enlarges the frames, and on a slow link its ping times out behind one. A fixed
+    # window fills a fast, distant link instead.
+    ("grpc.http2.bdp_probe", 0),
+    ("grpc.http2.lookahead_bytes", 8 << 20),
 ]
 # For a connection on which a ping can wait behind records.
 PATIENT_PING = ("grpc.http2.ping_timeout_ms", PATIENT_SECONDS * 1000)
-# gRPC's probe of the bandwidth enlarges the frames, and on a slow link its ping times out behind one. A fixed window
-# fills a fast, distant link instead. Older versions would ignore it, and use 64 KiB.
-if tuple(map(int, grpc.__version__.split(".")[:2])) >= (1, 74):
-    _OPTIONS += [("grpc.http2.bdp_probe", 0), ("grpc.http2.lookahead_bytes", 8 << 20)]
-else:
-    _OPTIONS += [PATIENT_PING]
 _grpc_process: int | None = None
 
 

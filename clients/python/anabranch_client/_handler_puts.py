@@ -4,8 +4,6 @@ A producer's thread reports here without a lock. A signal handler that closes th
 have interrupted the holder of any lock.
 """
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections.abc import Callable, Iterator

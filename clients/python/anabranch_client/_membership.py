@@ -48,7 +48,7 @@ class Membership:
         if inbox := self._inbox:
             inbox.cancel("the worker stops")
 
-    def deliveries(self, size: BatchSize, max_wait: float) -> Generator[Delivery | Gap, None, None]:
+    def deliveries(self, size: BatchSize, max_wait: float) -> Generator[Delivery | Gap]:
         failures = 0
         with contextlib.closing(self._link):
             while not self.keeper.is_stopping:
@@ -92,7 +92,7 @@ class Membership:
                 self._inbox = inbox
                 try:
                     yield from self._deliver(channel, inbox, Backlog(self._request.max_records, max_wait), size)
-                except (grpc.RpcError, Error):
+                except grpc.RpcError, Error:
                     if not self.keeper.is_stopping:
                         raise
                 finally:

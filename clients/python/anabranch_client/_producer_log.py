@@ -65,7 +65,7 @@ class ProducerLog:
         try:
             timer.start()
         except RuntimeError:
-            # Some versions of Python start no thread during their exit, which writes the lines anyway.
+            # The process is at its limit of threads. A later line, or the exit, writes these too.
             self._has_timer = False
 
     def _write_on_time(self) -> None:

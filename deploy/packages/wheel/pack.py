@@ -24,7 +24,7 @@ Version: {version}
 Summary: A Kinesis-compatible stream broker, with a pytest fixture
 License-Expression: Apache-2.0
 Classifier: Framework :: Pytest
-Requires-Python: >=3.9
+Requires-Python: >=3.15
 """
 WHEEL = """\
 Wheel-Version: 1.0

@@ -4,8 +4,6 @@ pytest imports this module in every run, so it imports only what pytest has alre
 that requests a fixture. PYTEST_DONT_REWRITE saves pytest from compiling it again.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -81,7 +81,7 @@ class Client:
         """Returns whether the status was 200. The response is read and dropped."""
         try:
             status = await self._exchange(request)
-        except (OSError, EOFError):
+        except OSError, EOFError:
             self.close()
             status = "closed"
         self.count[status] += 1

@@ -40,10 +40,10 @@ class Result:
         """How often a record passes between nodes: to each follower, and to the leader unless that is its gateway."""
         return FOLLOWERS + (self.nodes - 1) / self.nodes
 
-    def raw(self, first: "Result") -> float:
+    def raw(self, first: Result) -> float:
         return self.rate / first.rate
 
-    def adjusted(self, first: "Result") -> float:
+    def adjusted(self, first: Result) -> float:
         """The ratio if gateways forwarded the same share of puts as in `first`."""
         return self.raw(first) * self.transfers / first.transfers
 

@@ -133,7 +133,7 @@ def the_page_starts_a_secure_cluster_that_passes_bench_through_a_kill(machines):
         assert "warning" not in checked.stdout + checked.stderr
 
         exports = "".join(["cd my-cluster\n", *re.findall("^export .*\n", _blocks(5)[0], re.MULTILINE)])
-        # Python 3.13 verifies this strictly.
+        # Python verifies this strictly.
         own.run(exports + "openssl verify -x509_strict -CAfile ca.crt node/tls.crt")
         [create] = _blocks(6)
         for script, error in [

@@ -60,7 +60,7 @@ PUTS = {put.__name__.strip("_"): put for put in (_http_one, _http_many, _grpc_on
 def _fails(put, *arguments):
     try:
         put(*arguments)
-    except (ClientError, grpc.RpcError):
+    except ClientError, grpc.RpcError:
         return True
     return False
 

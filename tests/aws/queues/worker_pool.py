@@ -31,7 +31,7 @@ class Failover:
         except ClientError as error:
             if error.response["ResponseMetadata"]["HTTPStatusCode"] < 500:
                 raise
-        except (ConnectionError, HTTPClientError):
+        except ConnectionError, HTTPClientError:
             pass
         self.client = next(self.clients)
         return {}

@@ -66,7 +66,7 @@ def _stores(member, record_bytes):
     records = [{"PartitionKey": "key", "ExplicitHashKey": key, "Data": os.urandom(record_bytes)} for key in keys]
     try:
         return clients.kinesis(member.api).put_records(StreamName="orders", Records=records)["FailedRecordCount"] == 0
-    except (BotoCoreError, ClientError):
+    except BotoCoreError, ClientError:
         return False
 
 

@@ -29,7 +29,7 @@ class LeaseTable:
             config=Config(retries={"mode": "standard", "total_max_attempts": 5}),
         )
 
-    def checkpoint(self, position: str, key: str = FIRST_SHARD) -> "LeaseTable":
+    def checkpoint(self, position: str, key: str = FIRST_SHARD) -> LeaseTable:
         """`position` is a sequence number, or a word such as TRIM_HORIZON."""
         item = {"leaseKey": key, "checkpoint": position, "leaseOwner": "worker"}
         self.tables.put_item(TableName=self.name, Item={name: {"S": value} for name, value in item.items()})

@@ -73,7 +73,7 @@ class PeerRelay(contextlib.closing["PeerRelay"]):
                     source.setblocking(False)
                     try:
                         data = source.recv(1 << 16)
-                    except (BlockingIOError, ssl.SSLWantReadError):
+                    except BlockingIOError, ssl.SSLWantReadError:
                         continue
                     if not data:
                         return

@@ -19,7 +19,7 @@ ROCKSDB_VERSION = "11.8.1"
 OPENTOFU_VERSION = "1.11.5"
 AWS_PROVIDER_VERSION = "6.46.0"
 JAEGER_VERSION = "1.31.0"
-OPENTELEMETRY_VERSION = "1.45.2"
+OPENTELEMETRY_VERSION = "1.46.2"
 # Only ends a hung test.
 SECONDS_MAX = 600
 
@@ -150,12 +150,12 @@ def _install_from_npm(prefix):
 def _install_moto(prefix):
     """An environment of its own, with only what its server needs for Kinesis and DynamoDB."""
     run(sys.executable, "-m", "venv", prefix)
-    run(prefix / "bin/pip", "install", prefix.name.replace("-", "[dynamodb]=="), "flask==3.1.3", "flask-cors==6.0.5")
+    run(prefix / "bin/pip", "install", prefix.name.replace("-", "[dynamodb]=="), "flask==3.1.3", "flask-cors==6.1.0")
 
 
 def _install_auditwheel(prefix):
     run(sys.executable, "-m", "venv", prefix)
-    run(prefix / "bin/pip", "install", prefix.name.replace("-", "=="), "packaging==26.3", "pyelftools==0.33")
+    run(prefix / "bin/pip", "install", prefix.name.replace("-", "=="), "packaging==26.4", "pyelftools==0.33")
 
 
 def _install_from_debian(prefix):

@@ -41,7 +41,7 @@ class Queue:
     def summary(self) -> Any:
         return self.kinesis.describe_stream_summary(StreamName=self.stream)["StreamDescriptionSummary"]
 
-    def create(self, position: str = "LATEST", receives: int = 6, name: str = "", **start: Any) -> "Queue":
+    def create(self, position: str = "LATEST", receives: int = 6, name: str = "", **start: Any) -> Queue:
         dead_letters = {"TargetType": "BUILT_IN", "MaxReceiveCount": receives} if receives else {"TargetType": "NONE"}
         self.name = name or f"{self.stream}-{position}"
         self.arn = self.kinesis.create_queue(

@@ -57,7 +57,7 @@ class History:
         fetched = tiered.metric(self.api, r'anabranch_tier_request_bytes_total\S*"get"')
         return Cost(fetched / len(self.records) / RECORD_BYTES, methods.count("GET"))
 
-    def replay(self, reader: Callable[["History"], list[bytes]]) -> Cost:
+    def replay(self, reader: Callable[[History], list[bytes]]) -> Cost:
         delivered: list[bytes] = []
         cost = self.measure(lambda: delivered.extend(reader(self)))
         assert sorted(delivered) == sorted(self.records)
