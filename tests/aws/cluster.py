@@ -24,6 +24,7 @@ from urllib.parse import urlsplit
 
 import clients
 import node
+import pidfds
 from botocore.auth import SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
@@ -129,7 +130,7 @@ class Member:
 
     def adopt(self, identity, pid, api):
         """Is a child of the parent."""
-        self.id, self.api, self.pid, self.pidfd = identity, api, pid, os.pidfd_open(pid)
+        self.id, self.api, self.pid, self.pidfd = identity, api, pid, pidfds.open_process(pid)
         return self
 
     def is_running(self):
@@ -145,7 +146,7 @@ class Member:
         self.child = subprocess.Popen(
             self.start_command, stdout=subprocess.PIPE, stderr=self.log, text=True, env=environment
         )
-        self.pid, self.pidfd = self.child.pid, os.pidfd_open(self.child.pid)
+        self.pid, self.pidfd = self.child.pid, pidfds.open_process(self.child.pid)
 
     def start(self):
         """Runs the start command; returns when the node serves."""
@@ -165,7 +166,7 @@ class Member:
         raise AssertionError(f"the node on {self.data} ended with {self.wait()} before it was ready")
 
     def signal(self, number):
-        signal.pidfd_send_signal(self.pidfd, number)
+        pidfds.send_signal(self.pidfd, number)
 
     def kill(self):
         """kill -9: nothing is flushed, nothing is said."""
