@@ -20,8 +20,6 @@ pytestmark = [pytest.mark.slow]
 
 GUIDE = "guides/tracing.md"
 PEER_PUT = "anabranch.peer.v1.StorageCalls/Put"
-# The lease time is 10 s until the first heartbeat, so the worker leaves a silent call after one.
-IMPATIENT = "import anabranch_client._membership as membership; membership._SILENCE_SECONDS = -9\n"
 
 
 @pytest.fixture
@@ -58,10 +56,10 @@ def jaeger_returns_one_trace_from_the_application_to_the_sync_of_the_log(tmp_pat
     ]
 
 
-def _bill(folder, variables, orders, prelude=""):
+def _bill(folder, variables, orders):
     """Runs the guide's consumer until it has printed `orders` lines, and stops it while it is idle."""
     program = folder / "billing.py"
-    program.write_text(prelude + instrumented.code_blocks(GUIDE, "python")[1])
+    program.write_text(instrumented.code_blocks(GUIDE, "python")[1])
     pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
     with subprocess.Popen(instrumented.command(GUIDE, program), env=variables, **pipes) as worker, ThreadPoolExecutor() as pool:
         try:
@@ -115,11 +113,11 @@ def an_instrumented_python_worker_leaves_a_silent_call_for_the_next_endpoint(tra
     silent.start()
     try:
         variables = instrumented.environment(f"http://{address},{traced_node.api}", collector.url)
-        items, log = _bill(tmp_path, variables, 1, IMPATIENT)
+        items, log = _bill(tmp_path, variables, 1)
     finally:
         silent.stop(0)
     assert items == ["plums"]
-    assert f"joining again: http://{address}: CANCELLED" in log
+    assert f"joining again: http://{address}: UNAVAILABLE: the node's heartbeat is late" in log
     assert "Traceback" not in log
 
 
