@@ -4,6 +4,9 @@ pytest imports this module in every run, so it imports only what pytest has alre
 that requests a fixture. PYTEST_DONT_REWRITE saves pytest from compiling it again.
 """
 
+# Otherwise pytest would load `_ast_unparse` to read the fixtures' signatures.
+from __future__ import annotations
+
 import os
 import subprocess
 import sys
@@ -13,7 +16,6 @@ from contextlib import contextmanager
 from importlib import metadata
 from pathlib import Path
 from typing import NamedTuple
-from urllib.parse import urlsplit
 
 import pytest
 
@@ -153,6 +155,9 @@ def _as_default(node: Node) -> Iterator[None]:
         patch.setenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "false")
         exempt = os.environ.get("no_proxy") or os.environ.get("NO_PROXY")
         if exempt != "*":
+            # Not a lazy import of the module: pytest's search for fixtures would resolve that.
+            from urllib.parse import urlsplit
+
             for name in ("no_proxy", "NO_PROXY"):
                 patch.setenv(name, ",".join(filter(None, [exempt, urlsplit(node.endpoint).hostname])))
 
