@@ -14,7 +14,7 @@ use anabranch_cluster::{MetadataNode, Survivor, collect_reports};
 use anabranch_metadata::{CatalogRecoverer, CatalogRequest, RecoveryRejected, latest_catalog};
 use anabranch_types::{AccountId, GroupId, NodeId, RequestId, StreamName, StreamUid};
 use anyhow::{Context, ensure};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use std::collections::{BTreeMap, BTreeSet};

@@ -13,7 +13,7 @@ use anabranch_types::{
     RequestId, S3Bucket, StorageClass, StreamMode,
 };
 use futures::future::{join, join_all};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;

@@ -13,7 +13,7 @@ use anabranch_cluster::NewRetention;
 use anabranch_runtime::GAP_TOLERATED;
 use anabranch_types::{AccountId, SequenceNumber, StreamName, Timestamp};
 use anyhow::{Context, ensure};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use std::collections::BTreeMap;

@@ -5,7 +5,7 @@ use anabranch_api::TableService;
 use anabranch_checker::{CounterOperation, Event};
 use anabranch_table::*;
 use anabranch_types::RequestId;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

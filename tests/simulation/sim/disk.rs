@@ -7,7 +7,7 @@
 use anabranch_runtime::fs::{File, Fs};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::fmt;
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -237,7 +237,8 @@ fn batches(dir: &Path) -> io::Result<Vec<Batch>> {
     let mut batches = Vec::new();
     for segment in disk::read_dir(dir)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()? {
         let content = disk::read(&segment)?;
-        for (page, begin) in content.chunks_exact(PAGE_BYTES).enumerate().filter(|(_, page)| page.starts_with(b"WBAT"))
+        for (page, begin) in
+            content.as_chunks::<PAGE_BYTES>().0.iter().enumerate().filter(|(_, page)| page.starts_with(b"WBAT"))
         {
             let number = |at: usize, bytes: usize| {
                 begin[at..at + bytes].iter().rev().fold(0, |sum, byte| sum << 8 | u64::from(*byte))

@@ -13,7 +13,7 @@ use anabranch_cluster::propose;
 use anabranch_types::limits::ON_DEMAND_SHARDS_INITIAL;
 use anabranch_types::{AccountId, HashKey, PartitionKey, RecordDistribution, RequestId, ShardId, StreamName, WriterId};
 use bytes::Bytes;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

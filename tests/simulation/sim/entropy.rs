@@ -4,8 +4,8 @@
 //! whose order decides which task wakes first, and Raft election timeouts. This module serves those calls from a seeded
 //! generator. Libraries cache the results in statics, so only the first run in a process is reproducible.
 
-use rand_0_10::SeedableRng;
-use rand_0_10::rngs::StdRng;
+use rand::SeedableRng;
+use rand::rngs::StdRng;
 
 /// Call once, before anything in the process uses randomness.
 pub fn seed(seed: u64) {

@@ -8,7 +8,7 @@ use anabranch_checker::Event;
 use anabranch_types::limits::SUBSCRIPTION_TAKEOVER_AFTER;
 use anabranch_types::{ConsumerArn, RequestId, SequenceNumber, ShardId};
 use futures::future::join_all;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::collections::BTreeSet;
 use std::sync::Arc;

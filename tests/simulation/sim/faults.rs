@@ -2,7 +2,7 @@
 
 use crate::disk::CrashKind;
 use crate::store::Corruption;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::time::Duration;
 

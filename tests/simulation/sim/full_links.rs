@@ -10,7 +10,7 @@ use crate::load::{Load, RECORD_BYTES_MAX};
 use crate::plan::Plan;
 use crate::run::until;
 use anyhow::{Context, ensure};
-use rand::Rng;
+use rand::RngExt;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;

@@ -7,7 +7,7 @@ use crate::run::{GROWTH_MAX, pass, until};
 use anabranch_catalog::FEATURE_LEVEL;
 use anabranch_types::GroupId;
 use anyhow::Context;
-use rand::Rng;
+use rand::RngExt;
 use std::time::Duration;
 
 /// The loss hits groups with one voter and with two.

@@ -13,7 +13,7 @@ use crate::run::until;
 use anabranch_checker::Event;
 use anabranch_types::HashKey;
 use anyhow::Context;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::sync::Arc;
 use std::time::Duration;

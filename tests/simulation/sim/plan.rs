@@ -7,7 +7,7 @@ use anabranch_consensus::GroupOptions;
 use anabranch_types::Timestamp;
 use anabranch_types::limits::ON_DEMAND_SHARDS_INITIAL;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::time::Duration;
 
 /// The wall-clock time at the start of a run.

@@ -11,7 +11,7 @@ use anabranch_api::{
 use anabranch_checker::{Event, Receive, Settlement};
 use anabranch_types::{AttachmentArn, ConsumerName, QueuePosition, RequestId, StreamMode};
 use futures::future::join_all;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::num::NonZeroU32;
 use std::sync::Arc;

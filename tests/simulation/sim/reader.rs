@@ -8,7 +8,7 @@ use anabranch_api::{ChildShard, ErrorCode, GetRecords, GetShardIterator, Iterato
 use anabranch_catalog::StreamMap;
 use anabranch_checker::{Event, Record};
 use anabranch_types::{ConsumerArn, RequestId, SequenceNumber, ShardId};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::collections::BTreeSet;
 use std::sync::Arc;

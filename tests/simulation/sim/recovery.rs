@@ -19,7 +19,7 @@ use anabranch_cluster::{MetadataNode, collect_reports, propose};
 use anabranch_metadata::RecoveryPlanner;
 use anabranch_types::{GroupId, HashKey, NodeId, RequestId};
 use anyhow::{Context, ensure};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use std::collections::BTreeSet;

@@ -10,7 +10,7 @@ use anabranch_catalog::IDEMPOTENCE_LEVEL;
 use anabranch_checker::Event;
 use anabranch_types::{RecordId, RequestId, WriterId};
 use parking_lot::Mutex;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -8,7 +8,7 @@ use anabranch_catalog::{BeginReshard, ReshardStep, Shard, StreamMap, StreamStatu
 use anabranch_checker::{Event, OpenShard};
 use anabranch_cluster::propose;
 use anabranch_types::{AccountId, HashKey, RequestId, ShardId, StreamMode};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};

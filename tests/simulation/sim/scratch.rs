@@ -11,7 +11,7 @@ use anabranch_api::{
 };
 use anabranch_types::{AccountId, GroupId, PartitionKey, RequestId, StreamName};
 use bytes::Bytes;
-use rand::Rng;
+use rand::RngExt;
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 use std::sync::Arc;

@@ -11,7 +11,7 @@ use anabranch_api::{
 };
 use anabranch_catalog::StreamMap;
 use anabranch_types::{KmsKeyId, RequestId};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

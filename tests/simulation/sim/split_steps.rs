@@ -14,7 +14,7 @@ use anabranch_shard::SplitStage;
 use anabranch_types::{GroupId, NodeId};
 use anyhow::{Context, ensure};
 use futures::future::{join, join_all};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use std::collections::BTreeMap;

@@ -9,7 +9,7 @@ use anabranch_api::{
 };
 use anabranch_checker::Event;
 use anabranch_types::{AccountId, ConsumerArn, ConsumerName, Region, RequestId, StreamArn, Tags};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::time::Duration;
 

@@ -10,7 +10,7 @@ use anabranch_s3::{StoreError, TierRequest, TierStore};
 use anabranch_storage::{StorageOptions, Tier, TierObjects, TierOptions};
 use anabranch_types::{ClusterId, Counter, GroupId, RequestId};
 use bytes::Bytes;
-use rand::Rng;
+use rand::RngExt;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

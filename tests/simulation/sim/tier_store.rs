@@ -7,7 +7,7 @@ use anabranch_shard::{ObjectHeader, ObjectName, Shard, counter_after};
 use anabranch_types::{ClusterId, Counter, ShardId, StreamUid};
 use bytes::Bytes;
 use parking_lot::Mutex;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use std::collections::{BTreeMap, BTreeSet};

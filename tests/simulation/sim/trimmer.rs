@@ -12,7 +12,7 @@ use anabranch_api::{
 };
 use anabranch_types::{Counter, PartitionKey, SequenceNumber, ShardId, StreamCap, StreamName};
 use bytes::Bytes;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use std::collections::BTreeSet;

@@ -12,7 +12,7 @@ use anabranch_checker::Event;
 use anabranch_types::{AccountId, ConsumerName, RequestId, SequenceNumber};
 use futures::channel::mpsc;
 use futures::{SinkExt, StreamExt};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

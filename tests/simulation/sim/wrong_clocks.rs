@@ -5,7 +5,7 @@ use crate::ledger::{Caller, first_missing};
 use crate::plan::Plan;
 use crate::run::{pass, until};
 use anyhow::{Context, ensure};
-use rand::Rng;
+use rand::RngExt;
 use std::time::Duration;
 
 const DAY_MS: i64 = 24 * 3_600_000;

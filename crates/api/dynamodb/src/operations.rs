@@ -96,8 +96,7 @@ impl Operation {
 }
 
 pub(crate) fn encoded_size(message: &impl serde::Serialize) -> usize {
-    postcard::serialize_with_flavor(message, postcard::ser_flavors::Size::default())
-        .expect("postcard encodes every table type")
+    postcard::serialized_size(message).expect("postcard encodes every table type")
 }
 
 /// What a request compiles to.

@@ -3,8 +3,8 @@
 //! Identities, tokens and keys need [`OsRandom`]. The seeded generator is for simulation and tests.
 
 use parking_lot::Mutex;
-use rand::rngs::{OsRng, StdRng};
-use rand::{RngCore, SeedableRng, TryRngCore};
+use rand::rngs::{StdRng, SysRng};
+use rand::{Rng, SeedableRng, TryRng};
 use std::fmt;
 
 /// A source of random bytes (D12).
@@ -33,7 +33,7 @@ impl Random for OsRandom {
     /// # Panics
     /// If the operating system's generator fails. A crash is safer than identities that may repeat and lose data (D14).
     fn fill(&self, bytes: &mut [u8]) {
-        if let Err(error) = OsRng.try_fill_bytes(bytes) {
+        if let Err(error) = SysRng.try_fill_bytes(bytes) {
             panic!("cannot get random bytes from the operating system: {error}");
         }
     }

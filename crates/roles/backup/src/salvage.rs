@@ -193,7 +193,7 @@ impl Upload<'_> {
         if let Some(Base { manifest, state, .. }) = base {
             accounts = Some(state.accounts);
             coordination = state.coordination;
-            tables_from = Some(format!("backup {}", manifest.id)).filter(|_| origin.coordination > Timestamp::EPOCH);
+            tables_from = (origin.coordination > Timestamp::EPOCH).then(|| format!("backup {}", manifest.id));
         } else if let Some((id, time, tables)) = inherited.tables {
             tables_from = Some(format!("backup {id}"));
             origin.coordination = time;

@@ -13,6 +13,7 @@ mod ownership;
 mod references;
 mod round_trip;
 
+use crate::Node;
 use crate::call::{Call, ClusterInfo};
 use crate::*;
 use anabranch_catalog::*;
@@ -187,7 +188,7 @@ impl State {
     }
 }
 
-impl crate::Node for Cluster {
+impl Node for Cluster {
     fn call(&self, message: Bytes) -> LocalBoxFuture<'_, Result<Bytes, BackupError>> {
         let (mut state, (call, payload)) = (self.0.borrow_mut(), unpack::<Call>(&message).expect("a call"));
         if matches!(

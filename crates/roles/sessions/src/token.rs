@@ -100,7 +100,7 @@ impl SessionKey {
     }
 
     pub(crate) fn issue(&self, claims: Claims, source: u128) -> Result<Grant, AssumeError> {
-        let mut payload = postcard::to_allocvec(&claims).expect("strings and numbers always serialize");
+        let mut payload = postcard::to_vec(&claims).expect("strings and numbers always serialize");
         payload.extend(source.to_be_bytes());
         let signed = hmac::sign(&self.for_tags, &payload);
         let tag: &[u8] = signed.as_ref();
@@ -146,7 +146,7 @@ mod tests {
         let new = URL_SAFE_NO_PAD.decode_to_vec(key.issue(claims.clone(), 7).unwrap().token).unwrap();
         assert_eq!(postcard::from_bytes::<Claims>(&new[..new.len() - TAG_BYTES]).unwrap(), claims);
 
-        let payload = postcard::to_allocvec(&claims).unwrap();
+        let payload = postcard::to_vec(&claims).unwrap();
         let tag = hmac::sign(&key.for_tags, &payload);
         let old = URL_SAFE_NO_PAD.encode_to_string([&payload, tag.as_ref()].concat());
         let (_, session) = key.open(&access_key_of(tag.as_ref()), old.as_bytes()).unwrap();

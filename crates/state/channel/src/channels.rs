@@ -136,7 +136,7 @@ impl Channels {
 }
 
 fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(&(ROW_VERSION, value)).expect("serializing into a vector cannot fail")
+    postcard::to_vec(&(ROW_VERSION, value)).expect("serializing into a vector cannot fail")
 }
 
 fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CorruptRow> {

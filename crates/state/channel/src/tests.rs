@@ -84,7 +84,7 @@ fn commands_and_rows_keep_their_bytes() {
     let range = Range { next: Counter::new(0, 0, 10), since, arrival, token: 13, counts: [14, 15] };
     let (cursor, totals) = (&[3_u8, 4, 5, 1, 10, 11, 12, 13, 14, 15][..], &[20_u8, 21, 22, 23, 0, 1, 5, 6][..]);
     let (command, mut channels) = (swap(2, None, 3, Stage::Uploading(range)), Channels::default());
-    assert_eq!(postcard::to_allocvec(&command).unwrap(), [&[0, 8, 2, 0, 1][..], cursor, totals].concat());
+    assert_eq!(postcard::to_vec(&command).unwrap(), [&[0, 8, 2, 0, 1][..], cursor, totals].concat());
     assert!(channels.apply(KEY, command, &mut Vec::new()));
     let summary = (vec![1, 7, 9, 0], [&[1][..], totals, &[0]].concat());
     assert_eq!(channels.rows().collect::<Vec<_>>(), [summary, (vec![1, 7, 9, 1, 8, 2], [&[1][..], cursor].concat())]);

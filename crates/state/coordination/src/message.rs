@@ -190,7 +190,7 @@ impl Entry {
             [ENTRY_KIND, 3, entry @ ..] => (EntryVersion::BoundedMemory, entry),
             _ => return Err(DecodeError("unknown entry version".to_owned())),
         };
-        let invalid = |error: postcard::Error| DecodeError(error.to_string());
+        let invalid = |error: postcard::DeserializerError<_, _>| DecodeError(error.to_string());
         let ((now, count), mut rest) = postcard::take_from_bytes::<(Timestamp, usize)>(entry).map_err(invalid)?;
         let mut requests = Vec::new();
         for _ in 0..count {
@@ -203,7 +203,7 @@ impl Entry {
 }
 
 pub fn encode(message: &impl Serialize) -> Bytes {
-    postcard::to_allocvec(message).expect("serializing into a vector cannot fail").into()
+    postcard::to_vec(message).expect("serializing into a vector cannot fail").into()
 }
 
 /// Decodes a message.

@@ -26,7 +26,7 @@ pub enum RowKey {
 pub struct CorruptRow(Vec<u8>);
 
 pub(crate) fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(value).expect("serializing into a vector cannot fail")
+    postcard::to_vec(value).expect("serializing into a vector cannot fail")
 }
 
 impl Leases {

@@ -104,11 +104,11 @@ impl Reply {
 /// The bytes are not what [`encode`] returns.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("cannot decode a message about metrics: {0}")]
-pub struct Undecodable(#[from] postcard::Error);
+pub struct Undecodable(#[from] postcard::DeserializerError<postcard::UnexpectedEnd, std::convert::Infallible>);
 
 /// Encodes a type of this crate.
 pub fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(value).expect("these types have known lengths")
+    postcard::to_vec(value).expect("these types have known lengths")
 }
 
 /// The inverse of [`encode`].

@@ -66,7 +66,7 @@ pub fn identity_warnings(text: &str, account: AccountId, served: &[String]) -> V
                 warnings.push(Warning::Action(name));
             }
         }
-        let account = Some(account).filter(|_| !statement.effect.restricts(statement.resources.is_negated));
+        let account = (!statement.effect.restricts(statement.resources.is_negated)).then_some(account);
         warnings.extend(statement.resources.names.into_iter().filter_map(|name| resource_warning(name, account)));
     }
     warnings

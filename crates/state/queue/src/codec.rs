@@ -14,7 +14,7 @@ pub enum Malformed {
 }
 
 pub fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(&(VERSION, value)).expect("serializing into a vector cannot fail")
+    postcard::to_vec(&(VERSION, value)).expect("serializing into a vector cannot fail")
 }
 
 /// # Errors

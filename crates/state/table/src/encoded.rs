@@ -116,7 +116,7 @@ impl Copier {
 
     fn part<'de, A: SeqAccess<'de>, T: Serialize + Deserialize<'de>>(&mut self, parts: &mut A) -> Result<T, A::Error> {
         let part: T = parts.next_element()?.ok_or_else(|| A::Error::custom("the item ends early"))?;
-        self.0 = postcard::to_extend(&part, std::mem::take(&mut self.0)).map_err(A::Error::custom)?;
+        postcard::to_extend(&part, &mut self.0).map_err(A::Error::custom)?;
         Ok(part)
     }
 }

@@ -37,7 +37,7 @@ pub(crate) fn token_key(token: &str) -> Vec<u8> {
 }
 
 pub(crate) fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(value).expect("postcard encodes every type of this crate")
+    postcard::to_vec(value).expect("postcard encodes every type of this crate")
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, TableError> {

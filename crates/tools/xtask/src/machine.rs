@@ -5,8 +5,8 @@ use crate::prerequisites::{self, Purpose};
 use crate::workspace::{self, Workspace, works};
 use anyhow::bail;
 
-/// From this version, Go fetches the toolchain that a module needs.
-const GO_MINOR_MIN: u32 = 21;
+/// That of the `go.mod` files.
+const GO_MINOR_MIN: u32 = 27;
 
 /// Installs the packages for `purposes`, and checks everything else.
 ///
@@ -38,7 +38,11 @@ fn lacking(workspace: &Workspace, purpose: Purpose) -> Vec<&'static str> {
         Purpose::Deployment => {
             vec![(has_micromamba(), "put micromamba on the PATH: it fetches Helm, SeaweedFS and OpenTofu")]
         }
-        Purpose::Go => vec![(has_go(workspace), "put Go 1.21 or newer on the PATH: the tests build the Go clients")],
+        Purpose::Go => vec![(has_go(workspace), "put Go 1.27 or newer on the PATH: the tests build the Go clients")],
+        Purpose::Java => vec![
+            (runs("javac", &["--release", "25", "-version"]), "put JDK 25 or newer on the PATH: KCL and KPL need it"),
+            (runs("mvn", &["--version"]), "put Maven on the PATH: it builds the Java clients"),
+        ],
         Purpose::Macos => vec![(
             has_micromamba() || macos::has_target(workspace).unwrap_or(false),
             "run `rustup target add aarch64-apple-darwin`, or put micromamba on the PATH",

@@ -8,7 +8,7 @@ use std::path::Path;
 
 const TARGET: &str = "aarch64-apple-darwin";
 const CONFIG: &str = ".cargo/check-macos.toml";
-/// conda-forge's Rust, for an installed one that lacks the target.
+/// conda-forge's Rust, for an installed one that lacks the target. It can be older than the workspace's version.
 const RUST_VERSION: &str = "1.96.0";
 
 /// # Errors
@@ -27,7 +27,7 @@ pub fn check(workspace: &Workspace) -> anyhow::Result<()> {
         cargo.env("BINDGEN_EXTRA_CLANG_ARGS", format!("--target={ARCH}-unknown-linux-gnu"));
     }
 
-    cargo.args(["check", "--locked", "--keep-going", "--config", CONFIG, "--target", TARGET]);
+    cargo.args(["check", "--ignore-rust-version", "--locked", "--keep-going", "--config", CONFIG, "--target", TARGET]);
     workspace::run(cargo.args(["--bin", "anabranch", "--bin", "xtask"]))
 }
 

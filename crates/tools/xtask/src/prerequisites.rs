@@ -63,22 +63,6 @@ const PREREQUISITES: &[Prerequisite] = &[
         present: |workspace| works(workspace.command("make").arg("--version")),
     },
     Prerequisite {
-        what: "Python 3.11 or newer",
-        why: "the tests' AWS clients and the Python linters need it",
-        package: "python3.11-venv",
-        required_for: &[Purpose::Test, Purpose::Lint, Purpose::Browse],
-        optional_for: &[],
-        present: |workspace| !python::is_too_old(workspace),
-    },
-    Prerequisite {
-        what: "Python 3 with venv",
-        why: "the tests' AWS clients and the Python linters run in their own environment",
-        package: "python3-venv",
-        required_for: &[Purpose::Test, Purpose::Lint, Purpose::Browse],
-        optional_for: &[],
-        present: |workspace| python::is_too_old(workspace) || python::interpreter(workspace).is_some(),
-    },
-    Prerequisite {
         what: "openssl",
         why: "the tests create certificates and tokens with it",
         package: "openssl",
@@ -167,20 +151,12 @@ const PREREQUISITES: &[Prerequisite] = &[
         present: |workspace| works(workspace.command("haproxy").arg("-v")),
     },
     Prerequisite {
-        what: "a JDK",
-        why: "KCL, KPL and Flink need Java 17",
-        package: "default-jdk-headless",
+        what: "JDK 17",
+        why: "the agent's patterns are compared with those of that version",
+        package: "openjdk-17-jdk-headless",
         required_for: &[Purpose::Java],
         optional_for: &[],
-        present: |workspace| works(workspace.command("javac").arg("-version")),
-    },
-    Prerequisite {
-        what: "Maven",
-        why: "it builds the Java clients",
-        package: "maven",
-        required_for: &[Purpose::Java],
-        optional_for: &[],
-        present: |workspace| works(workspace.command("mvn").arg("--version")),
+        present: |_| std::path::Path::new("/usr/lib/jvm/openjdk-17").exists(),
     },
 ];
 
@@ -199,6 +175,10 @@ pub fn ensure(workspace: &Workspace, purpose: Purpose) -> anyhow::Result<()> {
 pub fn ensure_all(workspace: &Workspace, purposes: &[Purpose]) -> anyhow::Result<()> {
     if purposes.contains(&Purpose::Lint) {
         ensure_toolchain(workspace)?;
+    }
+    // Distributions package an older Python, so this one is only named.
+    if purposes.iter().any(|purpose| matches!(purpose, Purpose::Test | Purpose::Lint | Purpose::Browse)) {
+        python::interpreter(workspace)?;
     }
     let find_missing = || -> (Vec<&Prerequisite>, Vec<&Prerequisite>) {
         needed(purposes).filter(|one| !(one.present)(workspace)).partition(|one| one.is_required(purposes))
@@ -346,10 +326,8 @@ mod tests {
     fn the_readme_installs_all_that_the_tests_require() {
         let readme = include_str!("../../../../README.md");
         let line = readme.lines().find(|line| line.contains("apt-get install")).unwrap();
-        // The README names Python's version in words, because its package depends on the distribution.
         for one in required(&[Purpose::Test, Purpose::BrowseIfPossible]) {
-            let is_named = line.split_whitespace().any(|word| word == one.package);
-            assert!(is_named || one.what.starts_with("Python") && readme.contains(one.what), "{}", one.what);
+            assert!(line.split_whitespace().any(|word| word == one.package), "{}", one.what);
         }
     }
 

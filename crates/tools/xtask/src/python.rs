@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const REQUIREMENTS: &str = "tests/aws/requirements.txt";
-/// The programs that may be Python 3.11 or newer. An older distribution installs one in addition to its `python3`.
-const INTERPRETERS: [&str; 5] = ["python3", "python3.11", "python3.12", "python3.13", "python3.14"];
-const CHECK_VERSION: &str = "import sys; sys.exit(sys.version_info < (3, 11))";
+/// A distribution's own `python3` may be too old.
+const INTERPRETERS: [&str; 2] = ["python3", "python3.15"];
+const CHECK: &str = "import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 15))";
 /// Checks the histories that clients record (`tests/checker`).
 const CHECKER: &str = "anabranch-checker";
 /// Injects network faults between nodes (`tests/proxy`).
@@ -89,15 +89,12 @@ pub fn module(workspace: &Workspace, name: &str) -> anyhow::Result<Command> {
 }
 
 /// The first Python that is new enough and can create an environment.
-pub fn interpreter(workspace: &Workspace) -> Option<&'static str> {
-    let check = format!("import ensurepip, venv; {CHECK_VERSION}");
-    INTERPRETERS.into_iter().find(|program| works(workspace.command(program).args(["-c", &check])))
-}
-
-/// Whether the system's own Python is too old, and no other can replace it.
-pub fn is_too_old(workspace: &Workspace) -> bool {
-    let passes = |code| works(workspace.command("python3").args(["-c", code]));
-    passes("") && !passes(CHECK_VERSION) && interpreter(workspace).is_none()
+///
+/// # Errors
+/// When there is none.
+pub fn interpreter(workspace: &Workspace) -> anyhow::Result<&'static str> {
+    let found = INTERPRETERS.into_iter().find(|program| works(workspace.command(program).args(["-c", CHECK])));
+    found.context("put Python 3.15 or newer, with venv, on the PATH: the tests and the linters need it")
 }
 
 /// Creates the environment, or re-creates it when the pins have changed.
@@ -113,7 +110,7 @@ pub fn environment(workspace: &Workspace) -> anyhow::Result<PathBuf> {
         return Ok(environment);
     }
     eprintln!("   creating the Python environment from {REQUIREMENTS}");
-    let mut venv = workspace.command(interpreter(workspace).context("install Python 3.11 or newer, with venv")?);
+    let mut venv = workspace.command(interpreter(workspace)?);
     workspace::run(venv.args(["-m", "venv", "--clear"]).arg(&environment))?;
     let mut pip = workspace.command(environment.join("bin/python"));
     pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--requirement"]).arg(&requirements);

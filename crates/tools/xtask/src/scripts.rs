@@ -41,7 +41,7 @@ fn actionlint(workspace: &Workspace) -> anyhow::Result<()> {
 
 fn go(workspace: &Workspace) -> anyhow::Result<()> {
     if !workspace::works(workspace.command("go").arg("version")) {
-        eprintln!("   skipping gofmt, go vet and the Go stubs: install Go 1.26 or newer");
+        eprintln!("   skipping gofmt, go vet and the Go stubs: install Go 1.27 or newer");
         return Ok(());
     }
     let unformatted = workspace::stdout_of(workspace.command("gofmt").args(["-l", "clients", "examples", "tests"]))?;

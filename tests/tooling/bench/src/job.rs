@@ -23,7 +23,7 @@ use bytes::Bytes;
 use futures::future::try_join_all;
 use progress::Progress;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -12,7 +12,7 @@ use std::path::Path;
 fn read_pem(path: &Path) -> Result<Vec<u8>, Error> {
     let bytes = std::fs::read(path).map_err(Error::Io)?;
     let text = String::from_utf8_lossy(&bytes).replace(BOM, "").replace("----------", "-----\n-----");
-    Ok(text.split(['\n', '\r']).flat_map(|line| line.trim().bytes().chain([b'\n'])).collect())
+    Ok(text.split(['\n', '\r']).flat_map(|line| line.trim().bytes().chain(*b"\n")).collect())
 }
 
 /// Reads all certificates in the file.

@@ -64,7 +64,7 @@ impl PullSpace {
     /// Reserves `bytes` if they fit in addition to the other reservations and the node's reserved space.
     pub fn reserve(&self, bytes: u64) -> Option<SpaceReservation> {
         let others =
-            self.reserved.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |all| all.checked_add(bytes)).ok()?;
+            self.reserved.try_update(Ordering::Relaxed, Ordering::Relaxed, |all| all.checked_add(bytes)).ok()?;
         let kept = SpaceReservation { all: Arc::clone(&self.reserved), bytes };
         self.disk.fits((others + bytes).saturating_add(self.reserved_space.bytes())).then_some(kept)
     }

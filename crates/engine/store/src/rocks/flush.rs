@@ -121,7 +121,7 @@ impl RocksStore {
     /// Filling the page cache is the largest cost of a flush, and most replicas have no reader. Their flushes evict
     /// what they have written, so the kernel reuses the same few pages.
     fn next_page_cache(&self) -> PageCache {
-        let left = self.cached_flushes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
+        let left = self.cached_flushes.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
         if left.is_ok() { PageCache::Keep } else { PageCache::Evict }
     }
 

@@ -109,7 +109,7 @@ impl Changes {
                 emit(change)?;
             }
             let change = changes.next_if(|(changed, _)| *changed == key);
-            emit(change.unwrap_or_else(|| (key, Some(value).filter(|_| !self.hides(key)))))
+            emit(change.unwrap_or_else(|| (key, (!self.hides(key)).then_some(value))))
         })?;
         if flow.is_continue() {
             let _ = changes.try_for_each(emit);

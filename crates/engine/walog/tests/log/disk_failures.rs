@@ -103,7 +103,7 @@ impl File for FailingFile {
     fn sync_data(&self) -> io::Result<()> {
         self.disk.begin_sync();
         // Fails once and succeeds afterwards.
-        let left = self.disk.fails_in.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1));
+        let left = self.disk.fails_in.try_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1));
         if left == Ok(1) { Err(io::Error::other("injected sync failure")) } else { self.inner.sync_data() }
     }
     fn allocate(&self, bytes: u64) -> io::Result<()> {

@@ -136,7 +136,7 @@ impl From<ChunkPage> for ReadablePage {
 
 /// Encodes a message.
 pub fn pack(header: &impl Serialize, payload: &[u8]) -> Bytes {
-    let mut message = postcard::to_allocvec(header).expect("serializing into a vector cannot fail");
+    let mut message = postcard::to_vec(header).expect("serializing into a vector cannot fail");
     message.extend_from_slice(payload);
     message.into()
 }

@@ -72,9 +72,9 @@ impl Cluster {
         let in_flight = InFlight::new(32 << 20);
         let group_options = GroupOptions { transport, in_flight, snapshots, ..GroupOptions::default() };
         let mut groups = Vec::new();
-        for group in 0..GROUPS {
-            self.disks[at][group] = self.disks[at][group].after_crash();
-            let machine = Memory(self.disks[at][group].clone());
+        for (group, disk) in self.disks[at].iter_mut().enumerate() {
+            *disk = disk.after_crash();
+            let machine = Memory(disk.clone());
             let id = group_id(group);
             let started =
                 Group::start(id, replica(at, group), log.group(id), Box::new(machine), &group_options).await.unwrap();

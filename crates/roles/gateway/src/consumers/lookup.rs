@@ -59,7 +59,7 @@ fn find_in_view(gateway: &Gateway, context: &RequestContext, reference: &Consume
         ConsumerRef::Name { stream, name } => (*stream, *name),
     };
     // An ARN of another account is never found.
-    let map = Some(gateway.view.load()).filter(|_| context.account_of(stream.account) == context.account);
+    let map = (context.account_of(stream.account) == context.account).then(|| gateway.view.load());
     let map = map.and_then(|view| view.map.stream_named(context.account, &stream.name).cloned());
     let consumer = map.as_ref().and_then(|map| map.consumer(name)).cloned();
 

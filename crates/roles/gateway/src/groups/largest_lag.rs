@@ -76,7 +76,7 @@ impl LagReads {
 
             let mut reads = Vec::new();
             for &(shard, position, known) in some {
-                reads.push(lag(gateway, context, map, shard, Some(position).filter(|_| !known.is_fresh)));
+                reads.push(lag(gateway, context, map, shard, (!known.is_fresh).then_some(position)));
             }
             for (&(shard, position, known), read) in some.iter().zip(join_all(reads).await) {
                 if let Some((place, lag)) = place_of(map, shard, position).zip(read) {

@@ -454,7 +454,7 @@ impl Recorder for Pauses {
 
     fn register_histogram(&self, key: &Key, _: &metrics::Metadata<'_>) -> Histogram {
         if key.name() == "anabranch_metadata_reshard_pause_seconds" {
-            Histogram::from_arc(Arc::clone(&self.0))
+            Histogram::from_arc(self.0.clone())
         } else {
             Histogram::noop()
         }

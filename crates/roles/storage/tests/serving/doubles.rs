@@ -178,7 +178,7 @@ impl Recorder for TestRecorder {
 
     fn register_counter(&self, key: &Key, _: &Metadata<'_>) -> metrics::Counter {
         if key.name() == "anabranch_storage_records_refused_total" {
-            metrics::Counter::from_arc(Arc::clone(&self.rejected))
+            metrics::Counter::from_arc(self.rejected.clone())
         } else {
             metrics::Counter::noop()
         }
@@ -186,7 +186,7 @@ impl Recorder for TestRecorder {
 
     fn register_gauge(&self, key: &Key, _: &Metadata<'_>) -> Gauge {
         if key.name() == "anabranch_storage_unflushed_bytes" {
-            Gauge::from_arc(Arc::clone(&self.unflushed))
+            Gauge::from_arc(self.unflushed.clone())
         } else {
             Gauge::noop()
         }

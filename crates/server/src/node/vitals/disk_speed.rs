@@ -121,7 +121,7 @@ mod tests {
     #[test]
     fn a_disk_that_is_slow_only_while_it_leads_waits_twice_as_long_each_time() {
         let changes = changes(|_, is_slow| [if is_slow { 2 } else { 400 }, 2, 2]);
-        let waits: Vec<u64> = changes.chunks_exact(2).map(|pair| pair[1] - pair[0]).collect();
+        let waits: Vec<u64> = changes.as_chunks().0.iter().map(|[begun, ended]| ended - begun).collect();
         assert_eq!(waits, [33, 63, 123, 243]);
     }
 

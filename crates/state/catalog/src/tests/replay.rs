@@ -498,7 +498,7 @@ impl Writer {
             }
             CommandKind::UpdateStreamMode => {
                 let mode = self.one_of(&StreamMode::ALL);
-                let (warm_mibps, now) = (Some(warm_mibps).filter(|_| self.below(3) == 0), self.now());
+                let (warm_mibps, now) = ((self.below(3) == 0).then_some(warm_mibps), self.now());
                 let (stream_limit, changes_per_day) = (2, 2);
                 UpdateStreamMode { uid, mode, warm_mibps, now, stream_limit, changes_per_day, request }.encode()
             }

@@ -3,7 +3,7 @@
 
 use super::*;
 use anabranch_runtime::{Random, SeededRandom};
-use std::io::{ErrorKind, Write};
+use std::io::Write;
 use std::process::{Command, Stdio};
 
 const PATTERNS: u64 = 6_000;
@@ -83,12 +83,8 @@ fn hex(bytes: impl AsRef<[u8]>) -> String {
 /// Returns a line of results for each case, or `None` without JDK 17. Later versions changed the meaning of `\b`.
 fn run_java(cases: &[(String, Vec<String>)]) -> Option<Vec<String>> {
     let program = concat!(env!("CARGO_MANIFEST_DIR"), "/src/java_regex/Oracle.java");
-    let version = match Command::new("javac").arg("-version").output() {
-        Err(error) if error.kind() == ErrorKind::NotFound => return None,
-        output => output.unwrap().stdout,
-    };
-    version.starts_with(b"javac 17").then_some(())?;
-    let mut java = Command::new("java").arg(program).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    let java = glob::glob("/usr/lib/jvm/*-17-*/bin/java").unwrap().flatten().next()?;
+    let mut java = Command::new(java).arg(program).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut stdin = java.stdin.take().unwrap();
     for (pattern, texts) in cases {
         writeln!(stdin, "{} {}", hex(pattern), texts.iter().map(hex).collect::<Vec<_>>().join(" ")).unwrap();
@@ -123,7 +119,7 @@ fn generated_patterns_mean_the_same_as_in_the_jdk() {
         let characters = RARE_TEXT.split('·').map(String::from).chain(('\0'..='\x7f').map(String::from));
         cases.push((format!(r"{flags}\p{{{name}}}"), characters.collect()));
     }
-    let results = run_java(&cases).expect("this test needs JDK 17 on the PATH");
+    let results = run_java(&cases).expect("this test needs JDK 17 in /usr/lib/jvm");
     assert_eq!(results.len(), cases.len());
     let (mut compared, mut matches, mut differences) = (0, 0, Vec::new());
     for ((pattern, texts), results) in cases.iter().zip(&results) {

@@ -44,7 +44,7 @@ const RISE_MAX: f64 = 1.02;
 
 /// The folder with the jars of Kafka and its dependencies. Needs Java and Maven.
 pub fn jars(workspace: &Workspace) -> anyhow::Result<PathBuf> {
-    ensure!(workspace::works(workspace.command("javac").arg("-version")), "install a JDK, version 17 or newer");
+    ensure!(workspace::works(workspace.command("javac").arg("-version")), "install a JDK, version 25 or newer");
     let root = rivals::folder(workspace, "kafka", VERSION)?;
     // Maven can fail partway, so a marker file records a complete download.
     let pom = root.join("pom.xml");

@@ -99,7 +99,7 @@ mod tests {
     use super::*;
     use crate::args::Args;
     use rand::rngs::StdRng;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
 
     const MEASURED_US: u64 = 1_500_000;
 

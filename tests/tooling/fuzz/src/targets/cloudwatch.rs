@@ -82,9 +82,8 @@ pub fn requests(bytes: &[u8]) {
     let (body, memory) = (Bytes::copy_from_slice(input.rest()), MemoryBudget::new(256 << 20));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     let status = runtime.expect("a runtime starts").block_on(async {
-        let (env, connection) = (Env::simulated(NOW, 1), Default::default());
-        let call =
-            Call { head: &head, body, body_hash: None, context, env: &env, memory: &memory, connection: &connection };
+        let (env, evict) = (Env::simulated(NOW, 1), Default::default());
+        let call = Call { head: &head, body, body_hash: None, context, env: &env, memory: &memory, evict: &evict };
         service.call(call).await.status()
     });
     assert!(status.is_success() || status.is_client_error(), "{status}");

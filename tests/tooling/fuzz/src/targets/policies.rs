@@ -26,7 +26,7 @@ pub fn policies(bytes: &[u8]) {
         region: &region,
         source: Source { address: Some([10, 0, 0, bytes.len() as u8].into()), is_tls: chosen > 127 },
         now: Timestamp::from_millis(millis),
-        tags: Some(&tags).filter(|_| chosen % 2 == 0),
+        tags: (chosen % 2 == 0).then_some(&tags),
         details: Details::adding(&tags),
     };
     let kept = Policy::parse_resource(text);

@@ -23,7 +23,7 @@ use model::{FAILED, GroupModel, Held, Op, WAITING};
 pub use problem::{Kind, Problem};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use report::APPENDS_MIN;
 pub use report::Report;
 use sim_fs::{SIMULATED, SimFs};

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use anabranch_runtime::fs::{File, Fs};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use turmoil::fs::shim::std::fs as disk;
 
 /// The prefix of every simulated error. Any other error fails the seed.

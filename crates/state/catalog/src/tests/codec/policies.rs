@@ -14,7 +14,7 @@ proptest! {
         let ([cluster, needed], [bytes, limit], request) = (levels, numbers, RequestId(wide));
         let (uid, id) = (StreamUid(ids[0]), MapVersion(ids[1]));
         let consumer = if is_streams { None } else { Some(id) };
-        let policy = Some(ResourcePolicy { id: MapVersion(ids[2]), text: text.clone() }).filter(|_| !text.is_empty());
+        let policy = (!text.is_empty()).then(|| ResourcePolicy { id: MapVersion(ids[2]), text: text.clone() });
         row_reads_back(&PolicyRow { policy, recent: recent.into_iter().map(RequestId).collect() });
         let key = RowKey::Policy(uid, consumer);
         prop_assert_eq!(RowKey::decode(&key.encode()), Ok(key));

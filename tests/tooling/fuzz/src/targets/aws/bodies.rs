@@ -43,7 +43,7 @@ fn serve_encoded(encoding: Encoding, operation: Operation, body: &[u8], script: 
     let mut calls = service.take_calls();
     assert!(calls.len() <= 1, "one request was several: {calls:?}");
     let response = dispatched.expect("this service never waits").map(|response| match response {
-        Output::Buffered(bytes) | Output::Page(bytes, _) => bytes,
+        Output::Buffered(bytes) | Output::Page(bytes) => bytes,
         Output::Events(_) => Bytes::new(),
     });
     Served {

@@ -19,7 +19,6 @@ use futures::future::{BoxFuture, ready};
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 use std::sync::Arc;
-use std::time::Duration;
 
 pub const NOW: Timestamp = Timestamp::from_millis(1_742_000_000_000);
 /// The key for tokens.

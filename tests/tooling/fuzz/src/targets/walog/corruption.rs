@@ -143,9 +143,10 @@ impl Witness {
     fn of(contents: &Contents) -> Option<Self> {
         let (path, bytes) = segments(contents).next_back()?;
         // A recycled file holds older batches after the last one.
-        let batches = bytes.chunks_exact(BLOCK_BYTES).enumerate().filter(|(_, block)| block.starts_with(b"WBAT"));
+        let batches =
+            bytes.as_chunks::<BLOCK_BYTES>().0.iter().enumerate().filter(|(_, block)| block.starts_with(b"WBAT"));
         let ordinal = |block: &[u8]| block[16..24].iter().rev().fold(0, |sum, byte| sum << 8 | u64::from(*byte));
-        let (number, block) = batches.max_by_key(|(_, block)| ordinal(block))?;
+        let (number, block) = batches.max_by_key(|(_, block)| ordinal(*block))?;
         Some(Self { path: path.clone(), at: number * BLOCK_BYTES, block: block.to_vec() })
     }
 
