@@ -10,7 +10,8 @@ class Authority:
 
     def __init__(self, directory, name):
         self.certificate, self.key = directory / f"{name}.crt", directory / f"{name}.key"
-        self._request(self.certificate, self.key, "-subj", f"/CN={name}")
+        # Python rejects a CA without a key usage.
+        self._request(self.certificate, self.key, "-subj", f"/CN={name}", "-addext", "keyUsage=keyCertSign,cRLSign")
 
     @staticmethod
     def _request(certificate, key, *arguments):
