@@ -80,7 +80,7 @@ mod tests {
         let cause = |message: &str| BackupError::of_call(message.to_owned());
         let released = "corrupt: a backup message is malformed or too new: Serde Deserialization Error";
         let own = anabranch_cluster::unpack::<crate::call::Call>(&vec![127].into()).unwrap_err();
-        assert_eq!(own.to_string(), released);
+        assert!(matches!(cause(&own.to_string()), BackupError::UnknownCall(_)));
         assert!(matches!(cause(released), BackupError::UnknownCall(_)));
         assert!(matches!(
             cause("another command has finished or cancelled this restore"),

@@ -105,7 +105,9 @@ fn filter(text: &str) -> Result<Filter, String> {
 }
 
 fn header(text: &str) -> Result<(HeaderName, HeaderValue), &'static str> {
-    let parse = |(name, value): (&str, &str)| Some((name.trim().parse().ok()?, value.trim().parse().ok()?));
+    let parse = |(name, value): (&str, &str)| {
+        Some((name.trim().parse().ok()?, HeaderValue::from_bytes(value.trim().as_bytes()).ok()?))
+    };
     text.split_once(':').and_then(parse).ok_or("use one line such as 'Authorization: Bearer TOKEN'")
 }
 

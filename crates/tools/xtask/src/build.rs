@@ -161,7 +161,7 @@ impl<'a> Builder<'a> {
 
     /// Explains the long wait before Cargo compiles RocksDB.
     pub fn announce_rocksdb(&self) {
-        let scripts = self.target.join(self.profile.folder()).join("build");
+        let scripts = self.target.join(self.profile.folder()).join("build/anabranch-store");
         let mut outputs = scripts.read_dir().into_iter().flatten().flatten();
         if self.rocksdb.is_none() && !outputs.any(|entry| entry.path().join("out/rocksdb/librocksdb.a").is_file()) {
             eprintln!("   this build also compiles RocksDB, which takes about 5 minutes on two cores");

@@ -32,7 +32,7 @@ fn hash(body: &[u8]) -> BodyHash {
 fn request(uri: &str, headers: &[(&str, &str)]) -> Parts {
     let mut request = Request::builder().method("POST").uri(uri);
     for (name, value) in headers {
-        request = request.header(*name, *value);
+        request = request.header(*name, value.as_bytes());
     }
     request.body(()).expect("request is well formed").into_parts().0
 }

@@ -35,8 +35,7 @@ fn each_checkout_runs_its_own_code_and_both_share_their_dependencies() {
 
     let printed = programs.map(|program| workspace::stdout_of(&mut Command::new(program)).unwrap());
     assert_eq!(printed, ["first", "second"]);
-    let artifacts = folder.path().join("target/debug/deps").read_dir().unwrap().map(|entry| entry.unwrap().path());
-    assert_eq!(artifacts.filter(|path| path.extension().is_some_and(|extension| extension == "rlib")).count(), 1);
+    assert_eq!(folder.path().join("target/debug/build/dependency").read_dir().unwrap().count(), 1);
 }
 
 #[test]
