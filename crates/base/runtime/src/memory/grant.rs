@@ -130,17 +130,17 @@ impl State {
         let budget = &charge.budget;
         let pool = &budget.shared.pool;
         let (others, free) = standing(pool, &budget.holder, charge.bytes());
-        let while_light = LIGHT_BYTES.saturating_sub(others).min(Class::Small.room(others, free) / 4);
+        let while_light = |held| LIGHT_BYTES.saturating_sub(held).min(Class::Small.room(others, free) / 3);
         // The last quarter is for puts, and for the pages of light accounts.
         let room = Class::Small.room(others, free.saturating_sub(pool.capacity() / 4));
         let least = response_cost(PAGE_BYTES_MIN).max(if is_poll { room / POLL_DIVISOR } else { 0 });
-        let small = wanted.min(while_light.max(least));
+        let small = wanted.min(while_light(others).max(least));
 
         let mut large = wanted.min(room / 2);
-        if large > small && *is_for_client {
+        if wanted > small && *is_for_client {
             let own = charge.gate.as_ref().map_or(0, Share::amount);
-            let (others, free) = standing(&budget.shared.large_reads, &budget.clients(), own);
-            large = large.min(Class::Bulk.room(others, free) / 2);
+            let (at_address, free) = standing(&budget.shared.large_reads, &budget.clients(), own);
+            large = wanted.min(large.max(while_light(at_address))).min(Class::Bulk.room(at_address, free) / 2);
         }
         if large <= small || !charge.try_grow_read(Class::Bulk, large, *is_for_client) {
             let _is_reserved = charge.share.try_grow_to(small);
