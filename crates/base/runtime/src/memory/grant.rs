@@ -132,7 +132,8 @@ impl State {
         let (others, free) = standing(pool, &budget.holder, charge.bytes());
         let while_light = |held| LIGHT_BYTES.saturating_sub(held).min(Class::Small.room(others, free) / 3);
         // The last quarter is for puts, and for the pages of light accounts.
-        let room = Class::Small.room(others, free.saturating_sub(pool.capacity() / 4));
+        let spare = free.saturating_sub(pool.capacity() / 4);
+        let room = Class::Small.room(others, spare);
         let least = response_cost(PAGE_BYTES_MIN).max(if is_poll { room / POLL_DIVISOR } else { 0 });
         let small = wanted.min(while_light(others).max(least));
 
@@ -140,7 +141,9 @@ impl State {
         if wanted > small && *is_for_client {
             let own = charge.gate.as_ref().map_or(0, Share::amount);
             let (at_address, free) = standing(&budget.shared.large_reads, &budget.clients(), own);
-            large = wanted.min(large.max(while_light(at_address))).min(Class::Bulk.room(at_address, free) / 2);
+            // The readers at another address of a heavy account still get pages that keep up with a shard.
+            large = large.max(wanted.min(while_light(at_address)).min(spare / 2));
+            large = large.min(Class::Bulk.room(at_address, free) / 2);
         }
         if large <= small || !charge.try_grow_read(Class::Bulk, large, *is_for_client) {
             let _is_reserved = charge.share.try_grow_to(small);
