@@ -115,6 +115,15 @@ def moto():
     return _find("bin/moto_server", "moto-5.2.7", ".", sys.executable, _install_moto)
 
 
+def kcat():
+    return _find("kcat", "kafkacat-1.7.1", "bin", "micromamba", _install_from_conda)
+
+
+def confluent_kafka():
+    """A Python that has this package."""
+    return _find("bin/python", "confluent-kafka-2.17.0", ".", sys.executable, _install_in_environment)
+
+
 def logrotate():
     return _find("logrotate", "logrotate", "usr/sbin", "apt-get", _install_logrotate)
 
@@ -156,6 +165,12 @@ def _install_moto(prefix):
 def _install_auditwheel(prefix):
     run(sys.executable, "-m", "venv", prefix)
     run(prefix / "bin/pip", "install", prefix.name.replace("-", "=="), "packaging==26.4", "pyelftools==0.33")
+
+
+def _install_in_environment(prefix):
+    """The prefix is named PACKAGE-VERSION."""
+    run(sys.executable, "-m", "venv", prefix)
+    run(prefix / "bin/pip", "install", "==".join(prefix.name.rsplit("-", 1)))
 
 
 def _install_from_debian(prefix):

@@ -1,15 +1,18 @@
-// Prints the seconds of one turn of bench_libraries.py: `rates JOB STREAM COUNT`.
+// Prints the seconds and the CPU seconds of one turn of bench_libraries.py: `rates JOB STREAM COUNT`.
 package main
 
 import (
 	"context"
-	"crypto/rand"
+	"encoding/hex"
 	"fmt"
+	"iter"
 	"log"
 	"os"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -21,10 +24,17 @@ import (
 
 const batch = 500
 
+// input has its key in both forms, so that no client pays for a conversion.
+type input struct {
+	key            string
+	keyBytes, data []byte
+}
+
 var (
-	ctx     = context.Background()
-	entries []types.PutRecordsRequestEntry
-	sdk     = kinesis.New(kinesis.Options{
+	ctx       = context.Background()
+	inputs    []input
+	readBytes int
+	sdk       = kinesis.New(kinesis.Options{
 		Region:       "us-east-1",
 		BaseEndpoint: new(os.Getenv("ANABRANCH_ENDPOINT")),
 		Credentials: aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) {
@@ -34,19 +44,41 @@ var (
 )
 
 func main() {
-	for number := range batch {
-		data := make([]byte, 1000)
-		rand.Read(data)
-		entries = append(entries, types.PutRecordsRequestEntry{PartitionKey: new(fmt.Sprint("key-", number)), Data: data})
+	for line := range strings.Lines(string(must(os.ReadFile(os.Getenv("RATES_RECORDS"))))) {
+		fields := strings.Fields(line)
+		inputs = append(inputs, input{strings.Clone(fields[0]), []byte(fields[0]), must(hex.DecodeString(fields[1]))})
 	}
 	jobs := map[string]func(string, int) error{
-		"library-write": libraryWrite, "sdk-write": sdkWrite, "library-read": libraryRead, "sdk-read": sdkRead,
+		"library-write": libraryWrite, "library-read": libraryRead,
+		"sdk-write": sdkWrite, "sdk-read": sdkRead,
+		"kafka-write": kafkaWrite, "kafka-read": kafkaRead,
 	}
 	started := time.Now()
+	cpuBefore := cpuTime()
 	if err := jobs[os.Args[1]](os.Args[2], must(strconv.Atoi(os.Args[3]))); err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println(time.Since(started).Seconds())
+	fmt.Println(time.Since(started).Seconds(), (cpuTime() - cpuBefore).Seconds())
+}
+
+func cpuTime() time.Duration {
+	var usage syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
+		log.Fatal(err)
+	}
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+}
+
+func records(count int) iter.Seq[*input] {
+	perSecond, _ := strconv.Atoi(os.Getenv("RATES_PER_SECOND"))
+	return func(yield func(*input) bool) {
+		started := time.Now()
+		for number := 0; number < count && yield(&inputs[number%len(inputs)]); number++ {
+			if perSecond > 0 {
+				time.Sleep(time.Until(started.Add(time.Duration(number) * time.Second / time.Duration(perSecond))))
+			}
+		}
+	}
 }
 
 func must[T any](value T, err error) T {
@@ -58,15 +90,18 @@ func must[T any](value T, err error) T {
 
 func libraryWrite(stream string, count int) error {
 	producer := must(anabranch.NewProducer(stream, anabranch.ProducerOptions{}))
-	for number := range count {
-		entry := entries[number%batch]
-		must(producer.Put(ctx, *entry.PartitionKey, entry.Data))
+	for record := range records(count) {
+		must(producer.Put(ctx, record.key, record.data))
 	}
 	return producer.Close(ctx)
 }
 
 // sdkWrite makes one call at a time, because concurrent calls would reorder a key's records.
 func sdkWrite(stream string, count int) error {
+	var entries []types.PutRecordsRequestEntry
+	for record := range records(batch) {
+		entries = append(entries, types.PutRecordsRequestEntry{PartitionKey: &record.key, Data: record.data})
+	}
 	for range count / batch {
 		response := must(sdk.PutRecords(ctx, &kinesis.PutRecordsInput{StreamName: &stream, Records: entries}))
 		if *response.FailedRecordCount > 0 {
@@ -79,7 +114,8 @@ func sdkWrite(stream string, count int) error {
 func libraryRead(stream string, count int) error {
 	running, stop := context.WithCancel(ctx)
 	defer stop()
-	return anabranch.Worker{Stream: stream, Group: fmt.Sprint("rates-", os.Getpid())}.Run(running, func(context.Context, anabranch.Record) error {
+	return anabranch.Worker{Stream: stream, Group: fmt.Sprint("rates-", os.Getpid())}.Run(running, func(_ context.Context, record anabranch.Record) error {
+		readBytes += len(record.PartitionKey) + len(record.Data)
 		if count--; count == 0 {
 			stop()
 		}

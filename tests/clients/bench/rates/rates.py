@@ -1,34 +1,35 @@
-"""Prints the seconds of one turn of bench_libraries.py: `rates.py JOB STREAM COUNT`."""
+"""One turn of bench_libraries.py: `rates.py JOB STREAM COUNT`."""
 
 import os
-import sys
-import time
 from concurrent.futures import ThreadPoolExecutor
 
 import boto3
+import turn
 from anabranch_client import Producer, Worker
 
 BATCH = 500
-RECORDS = [(f"key-{number}", os.urandom(1000)) for number in range(BATCH)]
 KINESIS = boto3.client("kinesis", "us-east-1", endpoint_url=os.environ["ANABRANCH_ENDPOINT"])
 
 
 def library_write(stream, count):
     with Producer(stream) as producer:
-        for number in range(count):
-            producer.put(*RECORDS[number % BATCH])
+        for key, data in turn.records(count):
+            producer.put(key, data)
 
 
 def sdk_write(stream, count):
     """One call at a time, because concurrent calls would reorder a key's records."""
-    entries = [{"PartitionKey": key, "Data": data} for key, data in RECORDS]
+    entries = [{"PartitionKey": key, "Data": data} for key, data in turn.records(BATCH)]
     for _ in range(count // BATCH):
         assert KINESIS.put_records(StreamName=stream, Records=entries)["FailedRecordCount"] == 0
 
 
 def library_read(stream, count):
-    def handle(_record):
-        nonlocal count
+    size = 0
+
+    def handle(record):
+        nonlocal count, size
+        size += len(record.partition_key) + len(record.data)
         count -= 1
         if count == 0:
             worker.stop()
@@ -53,6 +54,4 @@ def sdk_read(stream, count):
 
 if __name__ == "__main__":
     jobs = {"library-write": library_write, "sdk-write": sdk_write, "library-read": library_read, "sdk-read": sdk_read}
-    started = time.perf_counter()
-    jobs[sys.argv[1]](sys.argv[2], int(sys.argv[3]))
-    print(time.perf_counter() - started)
+    turn.run(jobs)
