@@ -1,10 +1,6 @@
 package anabranch
 
-import (
-	"time"
-
-	pb "anabranch/anabranchv1"
-)
+import "time"
 
 const (
 	recordOverhead  = 300
@@ -16,7 +12,7 @@ const (
 type work struct {
 	records []Record
 	gap     *Gap
-	end     *pb.RecordPosition
+	end     position
 	readAt  time.Time
 }
 

@@ -5,12 +5,10 @@ import (
 	"strconv"
 	"testing"
 	"time"
-
-	pb "anabranch/anabranchv1"
 )
 
 func numbered(first, count, size int, readAt time.Time) work {
-	added := work{readAt: readAt, end: &pb.RecordPosition{SequenceNumber: strconv.Itoa(first + count - 1)}}
+	added := work{readAt: readAt, end: position{sequenceNumber: strconv.Itoa(first + count - 1)}}
 	for number := first; number < first+count; number++ {
 		added.records = append(added.records, Record{SequenceNumber: strconv.Itoa(number), Data: make([]byte, size), Arrival: readAt})
 	}
@@ -29,7 +27,7 @@ func TestEachShardIsDeliveredInOrderInTimeAndNeverJoinedAcrossAGap(t *testing.T)
 		for second := range int64(220) {
 			now := time.Unix(second, 0)
 			if l := leases[chance.IntN(3)]; second < 200 && chance.IntN(20) == 0 {
-				waiting.add(l, work{gap: &Gap{}, end: &pb.RecordPosition{SequenceNumber: strconv.Itoa(added[l])}, readAt: now})
+				waiting.add(l, work{gap: &Gap{}, end: position{sequenceNumber: strconv.Itoa(added[l])}, readAt: now})
 				gaps[l][added[l]] = true
 				added[l]++
 			} else if second < 200 {
@@ -50,7 +48,7 @@ func TestEachShardIsDeliveredInOrderInTimeAndNeverJoinedAcrossAGap(t *testing.T)
 					equal(t, len(next.records) <= 10 && waited <= maxWait, true)
 					equal(t, len(next.records) == 10 || waited == maxWait || gaps[l][taken[l]], true)
 				}
-				equal(t, next.end.SequenceNumber, strconv.Itoa(taken[l]-1))
+				equal(t, next.end.sequenceNumber, strconv.Itoa(taken[l]-1))
 			}
 		}
 		equal(t, taken, added)

@@ -7,7 +7,11 @@ import (
 )
 
 // age also reads the wall clock, because leases and receipts expire while the machine is suspended.
-func age(t time.Time) time.Duration { return max(time.Since(t), time.Since(t.Round(0))) }
+func age(t time.Time) time.Duration { return ageAt(time.Now(), t) }
+
+func ageAt(now, t time.Time) time.Duration {
+	return max(now.Sub(t), time.Duration(now.UnixNano()-t.UnixNano()))
+}
 
 // exceeds is false for a time that is not set.
 func exceeds(t time.Time, limit time.Duration) bool { return !t.IsZero() && age(t) > limit }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	pb "anabranch/anabranchv1"
 )
@@ -16,55 +17,55 @@ func (m *membership) deliver(ctx context.Context, l *lease, next work) error {
 	defer m.puts.isDelivering.Store(false)
 	switch {
 	case next.gap != nil:
-		isHeld, err := m.enter(ctx, l)
+		isHeld, err := m.enter(ctx, l, time.Now())
 		if isHeld {
 			if m.handlerErr = m.reportGap(*next.gap); m.handlerErr == nil {
-				m.exit(l, next.end, nil)
+				m.exit(l, next.end, nil, time.Now())
 			}
 		}
 		return err
 	case len(next.records) == 0:
 		return m.release(ctx, l, pb.Release_RELEASE_FINISH)
-	case m.takesBatches:
-		_, err := m.call(ctx, l, next.records, next.end)
-		return err
 	}
+	return m.call(ctx, l, next)
+}
 
-	for index := range next.records {
-		end := next.end
-		if index < len(next.records)-1 {
-			end = next.records[index].position()
+// call runs the handler under a confirmed lease, once for a batch or else for each record. It stops at a failure.
+func (m *membership) call(ctx context.Context, l *lease, next work) error {
+	running := origin{shardID: l.Lease.ShardId}
+	// The caller may compare the error, so the numbers go to the log. That also covers a panic.
+	defer func() {
+		if running.first != "" && (ctx.Err() == nil || !errors.Is(m.handlerErr, context.Canceled)) {
+			m.logFailure("the handler", running)
 		}
-		if isDone, err := m.call(ctx, l, next.records[index:index+1], end); !isDone {
+	}()
+
+	now := time.Now()
+	for rest := next.records; len(rest) > 0; {
+		batch := rest
+		end := next.end
+		if !m.takesBatches && len(rest) > 1 {
+			batch = rest[:1]
+			end = rest[0].position()
+		}
+		rest = rest[len(batch):]
+		if isHeld, err := m.enter(ctx, l, now); !isHeld {
 			return err
+		}
+		running.first = batch[0].SequenceNumber
+		running.last = end.sequenceNumber
+		if m.handlerErr = m.handler(batch); m.handlerErr != nil {
+			return nil
+		}
+		puts := m.puts.endCall(running.shardID, running.first, running.last)
+		running.first = ""
+
+		now = time.Now()
+		if took, hasLapsed := m.exit(l, end, puts, now); m.takesBatches {
+			m.batchSize.learn(len(batch), took, m.leaseTime, hasLapsed)
 		}
 	}
 	return nil
-}
-
-// call runs the handler under a confirmed lease, and returns whether it succeeded.
-func (m *membership) call(ctx context.Context, l *lease, batch []Record, end *pb.RecordPosition) (bool, error) {
-	if isHeld, err := m.enter(ctx, l); !isHeld {
-		return false, err
-	}
-	first := batch[0].SequenceNumber
-	hasSucceeded := false
-	// The caller may compare the error, so the numbers go to the log. That also covers a panic.
-	defer func() {
-		if !hasSucceeded && (ctx.Err() == nil || !errors.Is(m.handlerErr, context.Canceled)) {
-			m.logFailure("the handler", origin{l.Lease.ShardId, first, end.SequenceNumber})
-		}
-	}()
-	if m.handlerErr = m.handler(batch); m.handlerErr != nil {
-		return false, nil
-	}
-	hasSucceeded = true
-
-	puts := m.puts.endCall(l.Lease.ShardId, first, end.SequenceNumber)
-	if took, hasLapsed := m.exit(l, end, puts); m.takesBatches {
-		m.batchSize.learn(len(batch), took, m.leaseTime, hasLapsed)
-	}
-	return true, nil
 }
 
 func (m *membership) logFailure(subject string, at origin) {
@@ -73,9 +74,7 @@ func (m *membership) logFailure(subject string, at origin) {
 		"shard", at.shardID, "first", at.first, "last", at.last)
 }
 
-func (r *Record) position() *pb.RecordPosition {
-	return &pb.RecordPosition{SequenceNumber: r.SequenceNumber, SubSequenceNumber: r.SubSequenceNumber}
-}
+func (r *Record) position() position { return position{r.SequenceNumber, r.SubSequenceNumber} }
 
 func (m *membership) reportGap(gap Gap) error {
 	if m.OnGap != nil {
@@ -88,22 +87,33 @@ func (m *membership) reportGap(gap Gap) error {
 	return nil
 }
 
-func (m *membership) records(ctx context.Context, l *lease, stored []*pb.Record) []Record {
-	records := make([]Record, 0, len(stored))
-	listShards := func() []*pb.Shard { return m.listShards(ctx, l.Lease.ShardId) }
-	for _, s := range stored {
-		record := Record{s.PartitionKey, s.Data, l.Lease.ShardId, s.SequenceNumber, nil, s.Arrival.AsTime(), l.Lease.Epoch}
-		if m.KeepAggregates || !bytes.HasPrefix(s.Data, aggregateMagic) {
-			records = append(records, record)
-		} else {
-			records = append(records, unpack(record, listShards)...)
+// records replaces the aggregates with their parts, without those up to the checkpoint.
+func (m *membership) records(ctx context.Context, l *lease, stored []Record) []Record {
+	if m.KeepAggregates {
+		return stored
+	}
+	records := stored
+	if hasAggregate(stored) {
+		records = nil
+		for _, record := range stored {
+			records = append(records, unpack(record, func() []*pb.Shard { return m.listShards(ctx, l.Lease.ShardId) })...)
 		}
 	}
-	isProcessed := func(r Record) bool {
-		return !m.KeepAggregates && r.SequenceNumber == l.Checkpoint.GetSequenceNumber() &&
-			(r.SubSequenceNumber == nil || *r.SubSequenceNumber <= l.Checkpoint.GetSubSequenceNumber())
+	// A lease starts at its checkpoint, or after it.
+	for len(records) > 0 && records[0].SequenceNumber == l.Checkpoint.GetSequenceNumber() &&
+		(records[0].SubSequenceNumber == nil || *records[0].SubSequenceNumber <= l.Checkpoint.GetSubSequenceNumber()) {
+		records = records[1:]
 	}
-	return slices.DeleteFunc(records, isProcessed)
+	return records
+}
+
+func hasAggregate(records []Record) bool {
+	for index := range records {
+		if bytes.HasPrefix(records[index].Data, aggregateMagic) {
+			return true
+		}
+	}
+	return false
 }
 
 // listShards lists them at most once for shardID. A worker also runs without that right.

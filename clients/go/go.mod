@@ -3,6 +3,7 @@ module anabranch
 go 1.27.0
 
 require (
+	github.com/klauspost/compress v1.21.1
 	google.golang.org/grpc v1.86.0
 	google.golang.org/protobuf v1.36.12
 )

@@ -16,6 +16,7 @@ const (
 // event is a response of a Consume call, or the call's end.
 type event struct {
 	response *pb.ConsumeResponse
+	records  []Record
 	err      error
 	size     int64
 	readAt   time.Time
@@ -44,13 +45,16 @@ func (in *inbox) read(ctx context.Context, call pb.ConsumerGroups_ConsumeClient,
 			leaseTime = heartbeat.LeaseTime.AsDuration()
 		}
 
-		size := int64(recordOverhead)
-		for _, record := range response.GetRecords().GetRecords() {
-			size += int64(len(record.Data) + recordOverhead)
+		var records []Record
+		if event := response.GetRecords(); event != nil {
+			records, err = recordsOf(event)
+			event.Records = nil
+			event.Packed = nil
 		}
+		size := int64(recordOverhead + sizeOf(records))
 		in.size.Add(size)
 		select {
-		case in.events <- event{response, err, size, readAt}:
+		case in.events <- event{response, records, err, size, readAt}:
 		case <-ctx.Done():
 			return
 		}

@@ -70,14 +70,14 @@ func (k *keeper) retry(ctx context.Context, attempt func(context.Context) error)
 }
 
 // enter lets the handler start with at least two thirds of the lease time left. It returns false if the lease has ended,
-// or is revoked.
-func (k *keeper) enter(ctx context.Context, l *lease) (bool, error) {
-	for ctx.Err() == nil {
+// or is revoked. The caller reads the clock, because one reading can end a call and start the next.
+func (k *keeper) enter(ctx context.Context, l *lease, now time.Time) (bool, error) {
+	for ; ctx.Err() == nil; now = time.Now() {
 		k.mutex.Lock()
 		isOver := l.hasEnded || l.release != pb.Release_RELEASE_UNSPECIFIED
-		isConfirmed := age(l.confirmedAt) < min(k.leaseTime/3, 5*time.Second)
+		isConfirmed := ageAt(now, l.confirmedAt) < min(k.leaseTime/3, 5*time.Second)
 		if l.isInHandler = !isOver && isConfirmed; l.isInHandler {
-			k.callStartedAt = time.Now()
+			k.callStartedAt = now
 		}
 		k.mutex.Unlock()
 		if l.isInHandler {
@@ -94,11 +94,11 @@ func (k *keeper) enter(ctx context.Context, l *lease) (bool, error) {
 }
 
 // exit returns the time of the call, and whether the lease may have ended during it.
-func (k *keeper) exit(l *lease, end *pb.RecordPosition, puts *handlerCall) (took time.Duration, hasLapsed bool) {
+func (k *keeper) exit(l *lease, end position, puts *handlerCall, now time.Time) (took time.Duration, hasLapsed bool) {
 	k.mutex.Lock()
 	defer k.mutex.Unlock()
-	k.checkOverrun(l)
-	took = time.Since(k.callStartedAt)
+	k.checkOverrun(l, now)
+	took = now.Sub(k.callStartedAt)
 	hasLapsed = l.isOverrun
 	k.callStartedAt = time.Time{}
 	k.busyTime += took
@@ -109,10 +109,10 @@ func (k *keeper) exit(l *lease, end *pb.RecordPosition, puts *handlerCall) (took
 }
 
 // checkOverrun warns once if the running call may overlap the shard's next owner.
-func (k *keeper) checkOverrun(l *lease) {
+func (k *keeper) checkOverrun(l *lease, now time.Time) {
 	// The limit of a handover ends a lease although it is confirmed.
 	isRevoked := l.release != pb.Release_RELEASE_UNSPECIFIED
-	if !l.isInHandler || l.isOverrun || (age(l.confirmedAt) <= k.leaseTime && !(l.hasEnded && isRevoked)) {
+	if !l.isInHandler || l.isOverrun || (ageAt(now, l.confirmedAt) <= k.leaseTime && !(l.hasEnded && isRevoked)) {
 		return
 	}
 	l.isOverrun = true
@@ -131,7 +131,8 @@ func (k *keeper) checkpoint(ctx context.Context, l *lease, isForced bool) error 
 	k.mutex.Lock()
 	defer k.mutex.Unlock()
 	l.advance()
-	request := &pb.CheckpointRequest{Lease: l.Lease, Position: l.processed}
+	processed := l.processed
+	request := &pb.CheckpointRequest{Lease: l.Lease, Position: processed.message()}
 	releases := l.isReleasing() && len(l.held) == 0
 	if releases {
 		request.Release = l.release
@@ -158,7 +159,7 @@ func (k *keeper) checkpoint(ctx context.Context, l *lease, isForced bool) error 
 		l.confirmedAt = sentAt
 		k.renewedAt = sentAt
 	}
-	l.saved = request.Position
+	l.saved = processed
 	return nil
 }
 
@@ -243,7 +244,7 @@ func (k *keeper) run(ctx context.Context) {
 		isBusy := isInLongCall || k.awaitsPuts || k.busyTime > interval/2
 		k.busyTime = 0
 		for _, l := range k.leases {
-			k.checkOverrun(l)
+			k.checkOverrun(l, time.Now())
 			// Only a checkpoint extends a handover that waits for puts.
 			isReleasing := l.isReleasing()
 			calls.Go(func() {

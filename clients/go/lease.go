@@ -8,10 +8,23 @@ import (
 	pb "anabranch/anabranchv1"
 )
 
+// position is that of a record, or of a part. It is a value, because each call of the handler has one.
+type position struct {
+	sequenceNumber    string
+	subSequenceNumber *uint64
+}
+
+func (p position) message() *pb.RecordPosition {
+	if p.sequenceNumber == "" {
+		return nil
+	}
+	return &pb.RecordPosition{SequenceNumber: p.sequenceNumber, SubSequenceNumber: p.subSequenceNumber}
+}
+
 // heldPosition becomes processed once the puts of its call, and of all earlier ones, are stored.
 type heldPosition struct {
 	call *handlerCall
-	end  *pb.RecordPosition
+	end  position
 }
 
 type lease struct {
@@ -20,7 +33,7 @@ type lease struct {
 
 	// The keeper's mutex guards the rest.
 	confirmedAt                      time.Time // The grant confirms nothing, because it may have waited in a buffer.
-	processed, saved                 *pb.RecordPosition
+	processed, saved                 position
 	held                             []heldPosition
 	release                          pb.Release
 	isInHandler, isOverrun, hasEnded bool
@@ -32,7 +45,7 @@ func (l *lease) isReleasing() bool {
 }
 
 // process takes the end of a call, and its puts if it has any.
-func (l *lease) process(end *pb.RecordPosition, call *handlerCall) {
+func (l *lease) process(end position, call *handlerCall) {
 	switch {
 	case call != nil:
 		l.held = append(l.held, heldPosition{call, end})

@@ -3,8 +3,6 @@ package anabranch
 import (
 	"fmt"
 	"testing"
-
-	pb "anabranch/anabranchv1"
 )
 
 func TestAnUnfinishedCallHoldsThePositionAndKeepsNoMemoryOfTheFinishedOnesBehindIt(t *testing.T) {
@@ -15,7 +13,7 @@ func TestAnUnfinishedCallHoldsThePositionAndKeepsNoMemoryOfTheFinishedOnesBehind
 	for number := range 100 {
 		puts.note(nil)
 		calls = append(calls, puts.endCall("shard", "", ""))
-		l.process(&pb.RecordPosition{SequenceNumber: fmt.Sprint(number)}, calls[number])
+		l.process(position{sequenceNumber: fmt.Sprint(number)}, calls[number])
 	}
 	for number, call := range calls {
 		if number != 10 {
@@ -23,11 +21,11 @@ func TestAnUnfinishedCallHoldsThePositionAndKeepsNoMemoryOfTheFinishedOnesBehind
 		}
 	}
 	l.advance()
-	equal(t, l.processed.SequenceNumber, "9")
+	equal(t, l.processed.sequenceNumber, "9")
 	equal(t, len(l.held), 1)
 
 	calls[10].settle(&Result{}, nil)
 	l.advance()
-	equal(t, l.processed.SequenceNumber, "99")
+	equal(t, l.processed.sequenceNumber, "99")
 	equal(t, len(l.held), 0)
 }

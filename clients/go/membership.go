@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 
 	pb "anabranch/anabranchv1"
 )
@@ -90,7 +91,8 @@ func (m *membership) consume(ctx context.Context, conn *grpc.ClientConn) error {
 	defer m.locked(func() { m.isJoined = false })
 	callCtx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
-	call, err := pb.NewConsumerGroupsClient(conn).Consume(callCtx, m.request)
+	compressed := metadata.AppendToOutgoingContext(callCtx, "anabranch-compressed", "zstd")
+	call, err := pb.NewConsumerGroupsClient(conn).Consume(compressed, m.request)
 	if err != nil {
 		return err
 	}
@@ -133,13 +135,13 @@ func (m *membership) accept(ctx context.Context, next event, waiting *backlog) e
 		m.locked(func() { m.leases[event.Granted.Lease.Epoch] = &lease{ConsumeResponse_Granted: event.Granted} })
 	case *pb.ConsumeResponse_Records_:
 		l := m.leases[event.Records.Lease.Epoch]
-		if records := m.records(ctx, l, event.Records.Records); len(records) > 0 {
-			end := &pb.RecordPosition{SequenceNumber: records[len(records)-1].SequenceNumber}
+		if records := m.records(ctx, l, next.records); len(records) > 0 {
+			end := position{sequenceNumber: records[len(records)-1].SequenceNumber}
 			waiting.add(l, work{records: records, end: end, readAt: next.readAt})
 		}
 	case *pb.ConsumeResponse_Trimmed_:
 		gap := Gap{event.Trimmed.Lease.ShardId, event.Trimmed.Gap.LastSequenceNumber, event.Trimmed.Gap.LastArrival.AsTime()}
-		end := &pb.RecordPosition{SequenceNumber: gap.LastSequenceNumber}
+		end := position{sequenceNumber: gap.LastSequenceNumber}
 		waiting.add(m.leases[event.Trimmed.Lease.Epoch], work{gap: &gap, end: end, readAt: next.readAt})
 	case *pb.ConsumeResponse_ShardEnded:
 		waiting.add(m.leases[event.ShardEnded.Epoch], work{readAt: next.readAt})

@@ -122,10 +122,10 @@ func TestALostReleaseIsReported(t *testing.T) {
 	defer k.control.shutDown()
 	call := must(pb.NewConsumerGroupsClient(f.conn).Consume(f.ctx, worker.request()))
 	l := &lease{release: pb.Release_RELEASE_HAND_OVER}
-	for l.processed == nil {
+	for l.processed.sequenceNumber == "" {
 		if event := must(call.Recv()).GetRecords(); event != nil {
 			l.ConsumeResponse_Granted = &pb.ConsumeResponse_Granted{Lease: event.Lease}
-			l.processed = &pb.RecordPosition{SequenceNumber: event.Records[0].SequenceNumber}
+			l.processed = position{sequenceNumber: event.Records[0].SequenceNumber}
 		}
 	}
 	for f.memberCount() > 0 {

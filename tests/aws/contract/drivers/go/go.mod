@@ -5,6 +5,7 @@ go 1.27.0
 require anabranch v0.0.0
 
 require (
+	github.com/klauspost/compress v1.21.1 // indirect
 	golang.org/x/net v0.65.0 // indirect
 	golang.org/x/sys v0.51.0 // indirect
 	golang.org/x/text v0.45.0 // indirect
