@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"sort"
 	"strings"
 	"sync"
 	"time"
@@ -19,9 +20,6 @@ import (
 )
 
 const (
-	batchRecords = 1000
-	// Only results show that a link moves, so a larger batch would hide a stall for longer.
-	batchBytes    = 128 << 10
 	recordCredits = 10_000
 	byteCredits   = 4 << 20
 	// A short call reaches added nodes, and ends before a proxy finds it idle.
@@ -32,7 +30,8 @@ const (
 // in order. The producer's mutex guards it.
 type produceCall struct {
 	*Producer
-	inFlight                 map[uint64]*Result
+	inFlight                 int // Records.
+	landed                   *batch
 	retried, invalidKeys     map[uint64]*Error
 	spentRecords, spentBytes int
 	hasResponse, hasStored   bool
@@ -45,8 +44,10 @@ func isThrottled(err *Error) bool {
 
 // run releases the mutex during the call, and during the pause after a temporary failure.
 func (c *produceCall) run(ctx context.Context, link *link, failures int) error {
-	byNumber := func(a, b *Result) int { return cmp.Compare(a.record.Number, b.record.Number) }
-	c.unsent = slices.SortedFunc(maps.Values(c.pending), byNumber)
+	for _, b := range c.pending {
+		b.dropSettled()
+	}
+	c.unsent = slices.Clone(c.pending)
 	c.mutex.Unlock()
 	err := link.attempt(ctx, func(conn *grpc.ClientConn) error { return c.exchange(ctx, conn) })
 	if err == nil && len(c.retried) > 0 {
@@ -59,24 +60,23 @@ func (c *produceCall) run(ctx context.Context, link *link, failures int) error {
 	c.mutex.Lock()
 	c.unsent = nil
 	// The server responds to an open message that it accepts, before it reads a batch.
-	if !c.hasResponse && !link.isTemporary(err) {
-		clear(c.inFlight)
-	}
-	for _, r := range c.inFlight {
-		r.unknownSince = cmp.Or(r.unknownSince, r.sentAt)
-	}
-	for number, r := range c.pending {
-		if err != nil && c.retried[number] == nil {
-			c.retried[number] = AsError(err)
+	mayHaveRead := c.hasResponse || link.isTemporary(err)
+	for b, r := range c.unsettled() {
+		if r.isInFlight && mayHaveRead {
+			r.retrying().unknownSince = cmp.Or(r.retrying().unknownSince, b.sentAt)
 		}
-		cause := c.retried[number]
+		r.isInFlight = false
+		if err != nil && c.retried[r.number] == nil {
+			c.retried[r.number] = AsError(err)
+		}
+		cause := c.retried[r.number]
 		if cause != nil {
-			r.err = cause
-			r.failingSince = cmp.Or(r.failingSince, time.Now())
+			r.retrying().cause = cause
+			r.retry.failingSince = cmp.Or(r.retry.failingSince, time.Now())
 		}
 		// Progress excuses a wait for a turn. It must not keep the records of an unavailable shard retrying.
-		if c.hasStored && (cause == nil || cause.Status != codes.OK || isThrottled(cause)) {
-			r.failingSince = time.Time{}
+		if r.retry != nil && c.hasStored && (cause == nil || cause.Status != codes.OK || isThrottled(cause)) {
+			r.retry.failingSince = time.Time{}
 		}
 	}
 	return err
@@ -118,7 +118,7 @@ func (c *produceCall) exchange(ctx context.Context, conn *grpc.ClientConn) error
 	defer c.mutex.Unlock()
 	if err != io.EOF {
 		return orLate(ctx, err)
-	} else if len(c.inFlight) > 0 {
+	} else if c.inFlight > 0 {
 		return errors.New("the call ended without all results")
 	}
 	return nil
@@ -143,22 +143,22 @@ func (c *produceCall) isLate(sendsUntil time.Time) bool {
 	defer c.mutex.Unlock()
 	since := c.heardAt
 	oldest := sendsUntil
-	batchSizes := map[time.Time]int{}
-	for _, r := range c.inFlight {
-		batchSizes[r.sentAt] += r.size
-		if r.sentAt.Before(oldest) {
-			oldest = r.sentAt
+	size := 0
+	for b, r := range c.unsettled() {
+		if r.isInFlight && !b.sentAt.After(oldest) {
+			oldest = b.sentAt
+			size += int(r.size)
 		}
 	}
 	if c.hasResponse && oldest.After(since) {
 		since = oldest
 	}
-	transfer := transferTime(batchSizes[oldest])
+	transfer := transferTime(size)
 	return time.Since(since) > recordTimeout+lateTime+transfer && !c.patience.excuses(since, patientTime+transfer)
 }
 
 func (c *produceCall) maySend() bool {
-	return len(c.unsent) > 0 && c.spentRecords < recordCredits &&
+	return len(c.unsent) > 0 && c.spentRecords+len(c.unsent[0].results) <= recordCredits &&
 		(c.spentBytes == 0 || c.spentBytes+c.unsent[0].size <= byteCredits)
 }
 
@@ -170,33 +170,38 @@ func (c *produceCall) nextBatch(ctx context.Context) *pb.ProduceRequest {
 	if !c.maySend() {
 		return nil
 	}
-	first := c.unsent[0]
-	lingering, cancel := context.WithDeadline(ctx, first.putAt.Add(c.options.Linger))
+	b := c.unsent[0]
+	lingering, cancel := context.WithDeadline(ctx, b.putAt.Add(c.options.Linger))
 	defer cancel()
-	c.wait(lingering, func() bool { return first.record.Number < c.urgentBelow || len(c.unsent) >= batchRecords })
-	if ctx.Err() != nil {
+	c.wait(lingering, func() bool {
+		return b.isFull() || len(c.unsent) > 1 || b.first() < c.urgentBelow || (b.first() < c.awaitedBelow && c.inFlight == 0)
+	})
+	// The batch may have outgrown the credits.
+	if !c.wait(ctx, c.maySend) || ctx.Err() != nil || slices.ContainsFunc(b.results, (*Result).isTooLateToResend) {
 		return nil
 	}
 
-	batch := &pb.ProduceBatch{Batch: first.record.Number, SettledBelow: c.settledBelow}
-	fullAt := c.spentBytes + batchBytes
-	now := time.Now()
-	for c.maySend() && len(batch.Records) < batchRecords && c.spentBytes < fullAt {
-		r := c.unsent[0]
-		if exceeds(r.unknownSince, resendTimeMax) {
-			break
-		}
-		c.unsent = c.unsent[1:]
-		r.sentAt = now
-		batch.Records = append(batch.Records, r.record)
-		c.inFlight[r.record.Number] = r
-		c.spentRecords++
-		c.spentBytes += r.size
+	c.unsent[0] = nil
+	c.unsent = c.unsent[1:]
+	b.sentAt = time.Now()
+	for _, r := range b.results {
+		r.isInFlight = true
 	}
-	if len(batch.Records) == 0 {
-		return nil
+	c.inFlight += len(b.results)
+	c.spentRecords += len(b.results)
+	c.spentBytes += b.size
+	return b.request(c.settledBelow())
+}
+
+// land ends the flight of a record. It tries the batch of the previous result first.
+func (c *produceCall) land(number uint64) (*batch, *Result) {
+	if c.landed == nil || number < c.landed.first() || number > c.landed.last() {
+		c.landed = c.pending[sort.Search(len(c.pending), func(index int) bool { return c.pending[index].last() >= number })]
 	}
-	return &pb.ProduceRequest{Step: &pb.ProduceRequest_Batch{Batch: batch}}
+	r := c.landed.find(number)
+	r.isInFlight = false
+	c.inFlight--
+	return c.landed, r
 }
 
 func (c *produceCall) receive(response *pb.ProduceResponse) {
@@ -209,18 +214,19 @@ func (c *produceCall) receive(response *pb.ProduceResponse) {
 	}
 	c.hasResponse = true
 	c.rejection = nil
-	c.changed.Broadcast()
 
-	for _, stored := range response.Stored {
-		r := c.inFlight[stored.Number]
-		delete(c.inFlight, stored.Number)
-		r.stored = Stored{stored.ShardId, stored.SequenceNumber}
-		c.settle(r, nil)
+	for _, stored := range response.StoredRanges {
+		for index, number := range stored.Numbers {
+			_, r := c.land(number)
+			r.stored = stored
+			r.index = uint32(index)
+			c.settle(r, nil)
+		}
+		stored.Numbers = nil
 		c.hasStored = true
 	}
 	for _, failed := range response.Failed {
-		r := c.inFlight[failed.Number]
-		delete(c.inFlight, failed.Number)
+		b, r := c.land(failed.Number)
 		// Each record behind an invalid key would otherwise need a call of its own to fail.
 		err := cmp.Or(c.invalidKeys[failed.GetBlockedBy()], &Error{Code: failed.Error.Code, Message: failed.Error.Message})
 		if strings.HasSuffix(failed.Error.Field, "partition_key") {
@@ -228,7 +234,7 @@ func (c *produceCall) receive(response *pb.ProduceResponse) {
 		}
 		switch {
 		case err.Code == "InternalFailure":
-			r.unknownSince = cmp.Or(r.unknownSince, r.sentAt)
+			r.retrying().unknownSince = cmp.Or(r.retrying().unknownSince, b.sentAt)
 			c.retried[failed.Number] = err
 		case err.Code == "ServiceUnavailable" || isThrottled(err):
 			c.retried[failed.Number] = err
@@ -238,5 +244,6 @@ func (c *produceCall) receive(response *pb.ProduceResponse) {
 			c.retried[failed.Number] = c.retried[failed.GetBlockedBy()]
 		}
 	}
+	c.dropFinished()
 	c.heardAt = time.Now()
 }

@@ -1,11 +1,12 @@
 package anabranch
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
+	"iter"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,6 +20,8 @@ import (
 const (
 	recordBytesMax      = 10 << 20
 	recordOverheadBytes = 400
+	// Results share allocations of this many, so a program that keeps one keeps little else.
+	resultsPerBlock = 64
 	// How long the server retries a record. After a failure, the other shards wait for up to this time.
 	recordTimeout = 5 * time.Second
 	// A stream keeps its receipts for at least two minutes. A later resend could be stored again.
@@ -44,36 +47,63 @@ type Stored struct{ ShardID, SequenceNumber string }
 
 // Result is the future outcome of one record.
 type Result struct {
-	done          chan struct{}
-	stored        Stored
-	err           error // Until done is closed, the cause of the last retry.
-	record        *pb.ProduceRecord
-	size          int
-	putAt, sentAt time.Time
-	unknownSince  time.Time // When it was first sent with an unknown outcome.
-	failingSince  time.Time
-	caller        context.Context // That of its Put, until done is closed.
-	call          *handlerCall    // The call of a worker's handler that has put it.
-	isTaken       atomic.Bool     // Whether Wait or a flush has returned its failure.
+	producer *Producer
+	number   uint64
+	size     int32
+	isTaken  atomic.Bool // Whether Wait or a flush has returned its failure.
+
+	// The producer's mutex guards the rest, until the record is settled.
+	isInFlight, isSettled bool
+	index                 uint32 // Its place in stored.
+	stored                *pb.ProduceStoredRange
+	err                   error
+	done                  chan struct{} // Created by the first Wait that blocks.
+	retry                 *retry
+	caller                context.Context // That of its Put, until it is settled.
+	call                  *handlerCall    // The call of a worker's handler that has put it.
 }
 
-// Wait blocks until the record is durable on a majority of its replicas, and returns its location.
+// retry is the state of a record that a call has left without a result.
+type retry struct {
+	cause        error
+	unknownSince time.Time // When it was first sent with an unknown outcome.
+	failingSince time.Time
+}
+
+func (r *Result) retrying() *retry {
+	if r.retry == nil {
+		r.retry = &retry{}
+	}
+	return r.retry
+}
+
+func (r *Result) isTooLateToResend() bool {
+	return r.retry != nil && exceeds(r.retry.unknownSince, resendTimeMax)
+}
+
+// Wait blocks until the record is durable on a majority of its replicas, and returns its location. It ends the
+// record's linger, as soon as the producer has nothing in flight.
 //
 // If the record has failed permanently, it returns an [*Error]. If the context ends first, it returns the context's
 // error. The record is still sent then, and Wait can be called again, from any goroutine.
 func (r *Result) Wait(ctx context.Context) (Stored, error) {
-	select {
-	case <-r.done:
-		if r.err != nil {
-			r.isTaken.Store(true)
-			if r.call != nil {
-				r.call.takeFailure(r)
-			}
+	if done := r.producer.await(r); done != nil {
+		select {
+		case <-done:
+		case <-ctx.Done():
+			return Stored{}, ctx.Err()
 		}
-		return r.stored, r.err
-	case <-ctx.Done():
-		return Stored{}, ctx.Err()
 	}
+	if r.err != nil {
+		r.isTaken.Store(true)
+		if r.call != nil {
+			r.call.takeFailure(r)
+		}
+		return Stored{}, r.err
+	}
+	number := parseDecimal(r.stored.FirstSequenceNumber)
+	number.add(counterStep, uint64(r.index))
+	return Stored{r.stored.ShardId, string(number.text())}, nil
 }
 
 // rejection is the permanent failure of the last call. A Put requests a probe, which is a call without records.
@@ -90,17 +120,19 @@ type Producer struct {
 	running sync.WaitGroup
 	log     failureLog
 
-	mutex                    sync.Mutex
-	changed                  sync.Cond
-	pending                  map[uint64]*Result
-	bytes                    int
-	unsent                   []*Result // The pending records that the current call has yet to send.
-	nextNumber, settledBelow uint64
-	urgentBelow              uint64 // The records below this number do not wait for a full batch.
-	isClosed                 bool
-	rejection                *rejection
-	flushes                  flushes
-	patience                 patience
+	mutex        sync.Mutex
+	changed      sync.Cond
+	pending      []*batch // Those with records that have no result, in order.
+	unsent       []*batch // The pending ones that the current call has yet to send.
+	bytes        int
+	spareResults []Result
+	nextNumber   uint64
+	urgentBelow  uint64 // The records below this number do not wait for a full batch.
+	awaitedBelow uint64 // Those below this one wait only while others are in flight, so that batches still form.
+	isClosed     bool
+	rejection    *rejection
+	flushes      flushes
+	patience     patience
 }
 
 // NewProducer takes a stream's name or ARN. It connects only at the first Put, so it does not block, and fails only for
@@ -117,11 +149,11 @@ func NewProducer(stream string, options ProducerOptions) (*Producer, error) {
 	options.RetryTimeout = cmp.Or(options.RetryTimeout, 90*time.Second)
 
 	ctx, cancel := context.WithCancel(context.Background())
-	p := &Producer{options: options, cancel: cancel, pending: map[uint64]*Result{}, nextNumber: 1, settledBelow: 1}
+	p := &Producer{options: options, cancel: cancel, nextNumber: 1}
 	p.changed.L = &p.mutex
 	p.flushes.waiting = map[*flush]bool{}
 	p.log = failureLog{logger: options.Client.Logger, stream: stream}
-	p.open = &pb.ProduceOpen{Stream: streamRef(stream), WriterId: []byte(rand.Text()), UniqueNumbers: true}
+	p.open = &pb.ProduceOpen{Stream: streamRef(stream), WriterId: []byte(rand.Text()), UniqueNumbers: true, Packed: true}
 	p.open.RecordTimeout = durationpb.New(recordTimeout)
 	p.running.Go(func() { p.run(ctx) })
 	return p, nil
@@ -139,17 +171,21 @@ func NewProducer(stream string, options ProducerOptions) (*Producer, error) {
 // permanent failure such as a missing stream, it returns that [*Error] until the cause has ended. It waits up to 2 s to
 // find that out.
 func (p *Producer) Put(ctx context.Context, partitionKey string, data []byte) (*Result, error) {
-	return p.PutEntry(ctx, &pb.PutEntry{PartitionKey: partitionKey, Data: bytes.Clone(data)})
+	return p.put(ctx, partitionKey, nil, data)
 }
 
 // PutEntry is like Put, but allows an explicit hash key. The caller must not change the entry afterwards.
 func (p *Producer) PutEntry(ctx context.Context, entry *pb.PutEntry) (*Result, error) {
+	return p.put(ctx, entry.PartitionKey, entry.ExplicitHashKey, entry.Data)
+}
+
+func (p *Producer) put(ctx context.Context, partitionKey string, hashKey *string, data []byte) (*Result, error) {
 	// Either fault would fail the record's whole call.
-	size := len(entry.PartitionKey) + len(entry.Data)
+	size := len(partitionKey) + len(data)
 	if size > recordBytesMax {
 		return nil, fmt.Errorf("the record has %d bytes, and no stream accepts more than %d", size, recordBytesMax)
-	} else if !utf8.ValidString(entry.PartitionKey) || !utf8.ValidString(entry.GetExplicitHashKey()) {
-		return nil, fmt.Errorf("the keys of the record %.256q must be UTF-8", entry.PartitionKey)
+	} else if !utf8.ValidString(partitionKey) || (hashKey != nil && !utf8.ValidString(*hashKey)) {
+		return nil, fmt.Errorf("the keys of the record %.256q must be UTF-8", partitionKey)
 	}
 
 	handlerPuts := handlerPutsOf(ctx)
@@ -168,17 +204,60 @@ func (p *Producer) PutEntry(ctx context.Context, entry *pb.PutEntry) (*Result, e
 		return nil, errClosed
 	}
 
-	record := &pb.ProduceRecord{Number: p.nextNumber, Entry: entry}
-	result := &Result{done: make(chan struct{}), record: record, size: size, putAt: time.Now(), caller: ctx}
-	result.call = handlerPuts.note(p)
+	if len(p.spareResults) == 0 {
+		p.spareResults = make([]Result, resultsPerBlock)
+	}
+	r := &p.spareResults[0]
+	p.spareResults = p.spareResults[1:]
+	r.producer = p
+	r.number = p.nextNumber
+	r.size = int32(size)
+	r.caller = ctx
+	r.call = handlerPuts.note(p)
 	p.nextNumber++
 	p.bytes += size + recordOverheadBytes
-	p.pending[record.Number] = result
-	p.unsent = append(p.unsent, result)
-	if len(p.unsent) == 1 || len(p.unsent) == batchRecords {
+
+	b := p.batchFor(r)
+	if b.add(r, partitionKey, hashKey, data); b.isFull() && len(p.unsent) == 1 {
 		p.changed.Broadcast()
 	}
-	return result, nil
+	return r, nil
+}
+
+func (p *Producer) batchFor(r *Result) *batch {
+	if count := len(p.unsent); count > 0 && p.unsent[count-1].accepts(r) {
+		return p.unsent[count-1]
+	}
+	b := &batch{putAt: time.Now()}
+	if count := len(p.pending); count > 0 {
+		// It will probably be as large as the one before it.
+		before := p.pending[count-1]
+		b.results = make([]*Result, 0, len(before.results))
+		b.packed = make([]byte, 0, min(len(before.packed), 2*batchBytes)*33/32)
+	}
+	p.pending = append(p.pending, b)
+	// The first starts a linger, and the second ends it.
+	if p.unsent = append(p.unsent, b); len(p.unsent) <= 2 {
+		p.changed.Broadcast()
+	}
+	return b
+}
+
+// await returns a channel that is closed at the record's result, or nil if it has one.
+func (p *Producer) await(r *Result) <-chan struct{} {
+	p.mutex.Lock()
+	defer p.mutex.Unlock()
+	if r.isSettled {
+		return nil
+	}
+	if r.done == nil {
+		r.done = make(chan struct{})
+	}
+	if len(p.unsent) > 0 && p.awaitedBelow <= p.unsent[0].first() && r.number >= p.unsent[0].first() {
+		p.changed.Broadcast()
+	}
+	p.awaitedBelow = max(p.awaitedBelow, r.number+1)
+	return r.done
 }
 
 // Flush sends the queued records at once, and blocks until all that were put before it have their results. In an
@@ -217,7 +296,7 @@ func (p *Producer) flush(ctx context.Context, report func(context.Context, *flus
 	defer p.mutex.Unlock()
 	flush := p.flushes.begin(p.nextNumber)
 	defer delete(p.flushes.waiting, flush)
-	if err := p.hurry(ctx, func() bool { return p.settledBelow >= flush.end }); err != nil {
+	if err := p.hurry(ctx, func() bool { return p.settledBelow() >= flush.end }); err != nil {
 		return err
 	}
 	err := report(ctx, flush)
@@ -249,7 +328,11 @@ func (p *Producer) hurry(ctx context.Context, isReady func() bool) error {
 	}
 	p.endLinger()
 	if !p.wait(ctx, isReady) {
-		return fmt.Errorf("%d records have no result: %w", len(p.pending), ctx.Err())
+		count := 0
+		for range p.unsettled() {
+			count++
+		}
+		return fmt.Errorf("%d records have no result: %w", count, ctx.Err())
 	}
 	return nil
 }
@@ -261,6 +344,9 @@ func (p *Producer) endLinger() {
 
 // wait releases the mutex until the condition holds or the context ends, and returns the condition.
 func (p *Producer) wait(ctx context.Context, isReady func() bool) bool {
+	if isReady() {
+		return true
+	}
 	stop := context.AfterFunc(ctx, func() {
 		p.mutex.Lock()
 		defer p.mutex.Unlock()
@@ -279,7 +365,7 @@ func (p *Producer) run(ctx context.Context) {
 	p.mutex.Lock()
 	defer p.mutex.Unlock()
 	for failures := 0; p.wait(ctx, p.hasWork) && ctx.Err() == nil; failures++ {
-		call := &produceCall{Producer: p, inFlight: map[uint64]*Result{}, retried: map[uint64]*Error{}, invalidKeys: map[uint64]*Error{}}
+		call := &produceCall{Producer: p, retried: map[uint64]*Error{}, invalidKeys: map[uint64]*Error{}}
 		if err := call.run(ctx, link, failures); err != nil && !link.isTemporary(err) {
 			p.rejection = &rejection{err: err, nextProbeAt: time.Now().Add(probePause)}
 			p.failPending(AsError(err))
@@ -288,40 +374,68 @@ func (p *Producer) run(ctx context.Context) {
 		if len(call.retried) == 0 {
 			failures = 0
 		}
-		for _, r := range p.pending {
-			if exceeds(r.failingSince, p.options.RetryTimeout) || exceeds(r.unknownSince, resendTimeMax) {
-				message := fmt.Sprintf("not acknowledged after %.0f s: %v", age(r.putAt).Seconds(), r.err)
+		for b, r := range p.unsettled() {
+			if r.isTooLateToResend() || (r.retry != nil && exceeds(r.retry.failingSince, p.options.RetryTimeout)) {
+				message := fmt.Sprintf("not acknowledged after %.0f s: %v", age(b.putAt).Seconds(), r.retry.cause)
 				p.settle(r, &Error{Code: "TimedOut", Message: message})
 			}
 		}
+		p.dropFinished()
 	}
 	p.failPending(errClosed)
 }
 
-func (p *Producer) failPending(failure *Error) {
-	for _, r := range p.pending {
-		p.settle(r, failure)
+// unsettled yields the records without a result, in order.
+func (p *Producer) unsettled() iter.Seq2[*batch, *Result] {
+	return func(yield func(*batch, *Result) bool) {
+		for _, b := range p.pending {
+			for _, r := range b.results[b.settled:] {
+				if !r.isSettled && !yield(b, r) {
+					return
+				}
+			}
+		}
 	}
-	p.changed.Broadcast()
 }
 
+func (p *Producer) settledBelow() uint64 {
+	for _, r := range p.unsettled() {
+		return r.number
+	}
+	return p.nextNumber
+}
+
+func (p *Producer) failPending(failure *Error) {
+	for _, r := range p.unsettled() {
+		p.settle(r, failure)
+	}
+	p.dropFinished()
+}
+
+// settle must be followed by dropFinished, once for any number of records.
 func (p *Producer) settle(r *Result, failure *Error) {
-	r.err = nil
 	if failure != nil {
-		r.err = &Error{failure.Code, failure.Message, failure.Status, !r.unknownSince.IsZero()}
-		p.flushes.record(r.record.Number, r)
+		r.err = &Error{failure.Code, failure.Message, failure.Status, r.retry != nil && !r.retry.unknownSince.IsZero()}
+		p.flushes.record(r.number, r)
 		p.log.record(r.err)
 	}
 	if r.call != nil {
 		r.call.settle(r, p)
 	}
-	delete(p.pending, r.record.Number)
-	for p.settledBelow < p.nextNumber && p.pending[p.settledBelow] == nil {
-		p.settledBelow++
-	}
-	p.bytes -= r.size + recordOverheadBytes
-	r.record = nil
+	p.bytes -= int(r.size) + recordOverheadBytes
 	r.caller = nil
-	close(r.done)
+	r.isSettled = true
+	if r.done != nil {
+		close(r.done)
+	}
+}
+
+func (p *Producer) dropFinished() {
+	p.pending = slices.DeleteFunc(p.pending, func(b *batch) bool {
+		for b.settled < len(b.results) && b.results[b.settled].isSettled {
+			b.settled++
+		}
+		return b.settled == len(b.results)
+	})
 	p.changed.Broadcast()
 }

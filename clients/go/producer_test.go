@@ -8,8 +8,12 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"google.golang.org/grpc"
 
 	pb "anabranch/anabranchv1"
 )
@@ -209,4 +213,36 @@ func TestThrottledRecordsOutlastTheRetryTimeoutWhileTheShardAcceptsOthers(t *tes
 	}
 	equal(t, producer.Close(f.ctx), nil)
 	equal(t, strings.Count(log.String(), "ProvisionedThroughputExceededException") >= 2, true)
+}
+
+func TestCallersThatWaitEndTheLingerAndStillShareBatches(t *testing.T) {
+	f := newFixture(t, 2)
+	var sent atomic.Int64
+	count := func(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string, open grpc.Streamer, options ...grpc.CallOption) (grpc.ClientStream, error) {
+		stream, err := open(ctx, desc, conn, method, options...)
+		return countedStream{stream, &sent}, err
+	}
+	f.client.DialOptions = []grpc.DialOption{grpc.WithStreamInterceptor(count)}
+	producer := must(NewProducer(f.stream, ProducerOptions{Client: f.client, Linger: time.Hour}))
+	var callers sync.WaitGroup
+	for caller := range 50 {
+		callers.Go(func() {
+			for range 20 {
+				must(must(producer.Put(f.ctx, fmt.Sprint(caller), nil)).Wait(f.ctx))
+			}
+		})
+	}
+	callers.Wait()
+	equal(t, producer.Close(f.ctx), nil)
+	equal(t, sent.Load() < 200, true)
+}
+
+type countedStream struct {
+	grpc.ClientStream
+	sent *atomic.Int64
+}
+
+func (s countedStream) SendMsg(message any) error {
+	s.sent.Add(1)
+	return s.ClientStream.SendMsg(message)
 }
