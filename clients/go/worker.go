@@ -19,7 +19,7 @@ const defaultMaxCallTime = 300 * time.Second
 // Record is a stored record, or a part of an aggregate.
 type Record struct {
 	PartitionKey            string
-	Data                    []byte
+	Data                    []byte // It shares memory with other records, so clone it to keep it for long.
 	ShardID, SequenceNumber string
 	SubSequenceNumber       *uint64 // Set for a part.
 	Arrival                 time.Time

@@ -40,7 +40,7 @@ TRICKLE_SHARDS = 256
 TRICKLE_PER_SECOND = 1000
 TRICKLE_SECONDS = 5
 
-against_kafka = pytest.mark.skipif(bool(REVISION), reason="BENCH_AGAINST compares only with that revision")
+_against_kafka = pytest.mark.skipif(bool(REVISION), reason="BENCH_AGAINST compares only with that revision")
 
 
 @dataclass
@@ -183,7 +183,7 @@ def a_library_writes_and_reads_as_fast_as_its_rival(language, start_cluster, pre
     assert min(medians) >= RATE_RATIO_MIN
 
 
-@against_kafka
+@_against_kafka
 @pytest.mark.parametrize("size", SIZES)
 @pytest.mark.parametrize("language", ["python", "go"])
 def a_library_costs_no_more_than_its_share_of_its_kafka_peer(language, size, node, kafka, prepare, tmp_path):
@@ -205,7 +205,7 @@ def _cpu_seconds_of_children():
     return usage.ru_utime + usage.ru_stime
 
 
-@against_kafka
+@_against_kafka
 @pytest.mark.parametrize("size", SIZES)
 def put_costs_no_more_than_its_share_of_kcat(size, node, kafka, prepare, tmp_path):
     count = _count(size)
@@ -247,7 +247,7 @@ def _trickle(side, stream):
     return {job: seconds / TRICKLE_SECONDS * 100 for job, seconds in used.items()}
 
 
-@against_kafka
+@_against_kafka
 @pytest.mark.parametrize("language", ["python", "go"])
 def a_trickle_on_many_shards_arrives(language, node, kafka, prepare, tmp_path):
     """Reports its cost, which has no target."""
