@@ -6,6 +6,7 @@ import (
 	"math/big"
 	"slices"
 	"sort"
+	"sync"
 	"time"
 
 	pb "anabranch/anabranchv1"
@@ -29,6 +30,23 @@ type batch struct {
 	size          int // Data and keys, as credits count them.
 	settled       int // The records before this index have their results.
 	putAt, sentAt time.Time
+	isLent        bool // Whether a call has ended without all its results.
+}
+
+var spareBatches = sync.Pool{New: func() any { return &batch{} }}
+
+func newBatch() *batch {
+	b := spareBatches.Get().(*batch)
+	b.putAt = time.Now()
+	return b
+}
+
+// recycle takes a batch whose records all have results. It keeps no buffer that one large record has needed.
+func (b *batch) recycle() {
+	if !b.isLent && cap(b.packed) <= 2*batchBytes {
+		clear(b.results)
+		spareBatches.Put(&batch{results: b.results[:0], packed: b.packed[:0]})
+	}
 }
 
 func (b *batch) first() uint64 { return b.results[0].number }

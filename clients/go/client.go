@@ -42,7 +42,10 @@ type Client struct {
 	firstTrust *tls.Config
 }
 
-const defaultEndpoint = "http://127.0.0.1:4567"
+const (
+	defaultEndpoint   = "http://127.0.0.1:4567"
+	socketBufferBytes = 256 << 10
+)
 
 var (
 	endpointPattern  = regexp.MustCompile(`^(https?://)?([\w.-]+|\[[\w:.]+\])(:\d{1,5})?/?$`)
@@ -155,6 +158,9 @@ func (c *Client) open(endpoint string, received *atomic.Int64, pingPause time.Du
 		grpc.WithPerRPCCredentials(auth),
 		// Without keepalive, a call to a frozen node never ends.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: cmp.Or(pingPause, 10*time.Second), Timeout: 5 * time.Second}),
+		// The defaults of 32 KiB need several system calls for each batch.
+		grpc.WithReadBufferSize(socketBufferBytes),
+		grpc.WithWriteBufferSize(socketBufferBytes),
 		// A record can have 10 MiB, which is more than gRPC's default limit.
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(16 << 20)),
 	}

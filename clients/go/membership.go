@@ -92,7 +92,7 @@ func (m *membership) consume(ctx context.Context, conn *grpc.ClientConn) error {
 	callCtx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
 	compressed := metadata.AppendToOutgoingContext(callCtx, "anabranch-compressed", "zstd")
-	call, err := pb.NewConsumerGroupsClient(conn).Consume(compressed, m.request)
+	call, err := pb.NewConsumerGroupsClient(conn).Consume(compressed, m.request, withCodec)
 	if err != nil {
 		return err
 	}

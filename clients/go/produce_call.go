@@ -59,6 +59,10 @@ func (c *produceCall) run(ctx context.Context, link *link, failures int) error {
 
 	c.mutex.Lock()
 	c.unsent = nil
+	// gRPC may still be writing their buffers, so those must not be reused.
+	for _, b := range c.pending {
+		b.isLent = b.isLent || !b.sentAt.IsZero()
+	}
 	// The server responds to an open message that it accepts, before it reads a batch.
 	mayHaveRead := c.hasResponse || link.isTemporary(err)
 	for b, r := range c.unsettled() {
@@ -93,7 +97,7 @@ func (c *produceCall) exchange(ctx context.Context, conn *grpc.ClientConn) error
 	defer stopSending()
 	tasks.Go(func() { c.watch(ctx, sendsUntil, abort) })
 
-	stream, err := pb.NewRecordsClient(conn).Produce(ctx)
+	stream, err := pb.NewRecordsClient(conn).Produce(ctx, withCodec)
 	if err != nil {
 		return orLate(ctx, err)
 	}
@@ -244,6 +248,7 @@ func (c *produceCall) receive(response *pb.ProduceResponse) {
 			c.retried[failed.Number] = c.retried[failed.GetBlockedBy()]
 		}
 	}
+	c.landed = nil
 	c.dropFinished()
 	c.heardAt = time.Now()
 }

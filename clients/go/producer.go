@@ -228,13 +228,7 @@ func (p *Producer) batchFor(r *Result) *batch {
 	if count := len(p.unsent); count > 0 && p.unsent[count-1].accepts(r) {
 		return p.unsent[count-1]
 	}
-	b := &batch{putAt: time.Now()}
-	if count := len(p.pending); count > 0 {
-		// It will probably be as large as the one before it.
-		before := p.pending[count-1]
-		b.results = make([]*Result, 0, len(before.results))
-		b.packed = make([]byte, 0, min(len(before.packed), 2*batchBytes)*33/32)
-	}
+	b := newBatch()
 	p.pending = append(p.pending, b)
 	// The first starts a linger, and the second ends it.
 	if p.unsent = append(p.unsent, b); len(p.unsent) <= 2 {
@@ -435,7 +429,11 @@ func (p *Producer) dropFinished() {
 		for b.settled < len(b.results) && b.results[b.settled].isSettled {
 			b.settled++
 		}
-		return b.settled == len(b.results)
+		if b.settled < len(b.results) {
+			return false
+		}
+		b.recycle()
+		return true
 	})
 	p.changed.Broadcast()
 }

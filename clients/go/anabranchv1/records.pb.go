@@ -1997,7 +1997,7 @@ type FollowResponse struct {
 	// The child shards. Set only in the last message of a closed shard.
 	ChildShards []*ChildShard `protobuf:"bytes,3,rep,name=child_shards,json=childShards,proto3" json:"child_shards,omitempty"`
 	// The records in packed form, instead of `records`. Only if the call has the metadata `anabranch-packed`. Such a call
-	// must still handle `records`, which older servers and encrypted streams use.
+	// must still handle `records`.
 	//
 	//   chunks: one chunk after another
 	//   chunk:  first counter u64 | arrival ms u64 | version u8 = 1 | flags u8 = 0 | record count u16 | length u32 | records
