@@ -3,9 +3,9 @@
 from ._client import Client
 from ._credentials import Credentials
 from ._errors import Error
-from ._outbox import Stored
 from ._producer import Producer
 from ._records import Gap, Record
+from ._result import Stored
 from ._worker import Worker
 
 __all__ = ["Client", "Credentials", "Error", "Gap", "Producer", "Record", "Stored", "Worker"]

@@ -32,6 +32,8 @@ _OPTIONS = [
 # For a connection on which a ping can wait behind records.
 PATIENT_PING = ("grpc.http2.ping_timeout_ms", PATIENT_SECONDS * 1000)
 _grpc_process: int | None = None
+# Whether Python has reported a fork after the first use. It saves a put the system call of `is_forked`.
+has_seen_fork = False
 
 
 def claim_process() -> None:
@@ -49,6 +51,15 @@ def claim_process() -> None:
 
 def is_forked() -> bool:
     return _grpc_process not in (None, os.getpid())
+
+
+def _note_fork() -> None:
+    global has_seen_fork
+    has_seen_fork = is_forked()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_note_fork)
 
 
 class Client:

@@ -81,7 +81,7 @@ def _send_buffers(**_: Any) -> None:
 def _hurry(outbox: Outbox) -> int:
     with outbox.changed:
         outbox.hurry()
-        return outbox.next_number
+        return outbox.newest.end
 
 
 def _await_results(outbox: Outbox, end: int, deadline: float | None) -> None:
@@ -90,7 +90,7 @@ def _await_results(outbox: Outbox, end: int, deadline: float | None) -> None:
 
 
 def _log_losses(outbox: Outbox) -> None:
-    left = len(outbox.pending)
+    left = outbox.count_missing()
     outbox.log.write()
     if left:
         # Another hook may follow, and must not wait again.

@@ -30,14 +30,15 @@ class Flushes:
         # The failure with the highest number.
         self._newest: Error | None = None
         self._newest_number = 0
-        self._local = threading.local()
+        # Has `caller`, once its thread has used that method.
+        self.local = threading.local()
 
     def caller(self) -> Caller:
         """The current thread. This needs no lock."""
         try:
-            caller: Caller = self._local.caller
+            caller: Caller = self.local.caller
         except AttributeError:
-            caller = self._local.caller = Caller()
+            caller = self.local.caller = Caller()
         return caller
 
     def begin(self, end: int) -> Flush:

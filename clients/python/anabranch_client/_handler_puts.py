@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING
 from ._errors import Error
 
 if TYPE_CHECKING:
-    from ._outbox import Outbox, Pending
+    from ._outbox import Outbox
+    from ._result import Result
 
 # The shard of a call, and its first and last sequence number.
 Origin = tuple[str, str, str]
@@ -26,13 +27,13 @@ class Call:
 
     def __init__(self, on_failure: Callable[[Origin, Error], None]) -> None:
         # Without the stored ones, and without the failures that the application has taken.
-        self.puts: dict[Pending, Outbox] = {}
+        self.puts: dict[Result, Outbox] = {}
         # Set once the call has returned normally.
         self.origin: Origin | None = None
         self.has_failed = False
         self._on_failure = on_failure
 
-    def settle(self, record: Pending) -> None:
+    def settle(self, record: Result) -> None:
         """Takes the result of a put. It may get the same one twice."""
         # Read first, because the call may take the failure and return between any two of these lines.
         origin = self.origin
@@ -42,7 +43,7 @@ class Call:
             self._on_failure(origin, record.failure)
             self.has_failed = True
 
-    def take_failure(self, record: Pending) -> None:
+    def take_failure(self, record: Result) -> None:
         if not self.origin:
             self.puts.pop(record, None)
 
@@ -81,7 +82,7 @@ class HandlerPuts:
             else:
                 del watched[thread]
 
-    def note(self, record: Pending, outbox: Outbox) -> None:
+    def note(self, record: Result, outbox: Outbox) -> None:
         record.call = self.call = self.call or Call(self._fail)
         record.call.puts[record] = outbox
 

@@ -1,31 +1,33 @@
 """One Produce call. After a failed record it only collects results, and the next call resends the rest in order."""
 
 import math
+import operator
 import threading
+from bisect import bisect
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 import grpc
 
 from . import _gevent
+from ._batch import BATCH_BYTES, BATCH_RECORDS, Batch, Retry
 from ._clock import now
 from ._errors import Error
 from ._link import Link
-from ._outbox import RESEND_SECONDS_MAX, Outbox, Pending, Stored
+from ._outbox import RESEND_SECONDS_MAX, Outbox
+from ._packed import SEQUENCE_STEP, pack
 from ._timers import BYTES_PER_SECOND_MIN, LATE_SECONDS, PATIENT_SECONDS, Patience
 from .v1 import records_pb2 as pb
 from .v1.records_pb2_grpc import RecordsStub
 
-BATCH_RECORDS = 1000
 # How long the server retries a record. After a failure, the other shards wait for up to this time.
 RECORD_SECONDS = 5
-# Only results show that a link moves, so a larger batch would hide a stall for longer.
-_BATCH_BYTES = 128 << 10
 _FIRST_CREDITS = pb.ProduceCredits(records=10_000, bytes=4 << 20)
 # A short call reaches added nodes, and ends before a proxy finds it idle.
 _SENDING_SECONDS = 15
 _THROTTLED = {"ProvisionedThroughputExceededException", "KMSThrottlingException"}
 _RETRIED = _THROTTLED | {"InternalFailure", "ServiceUnavailable"}
+_FIRST = operator.attrgetter("first")
 
 
 class ProduceCall:
@@ -37,7 +39,8 @@ class ProduceCall:
         self._patience = patience
         self._heard_at = now()
         self._has_ended = threading.Event()
-        self._in_flight: dict[int, Pending] = {}
+        self._in_flight: list[Batch] = []
+        self._failed: set[int] = set()
         self._retried: dict[int, Error] = {}
         self._invalid_keys: dict[int, Error] = {}
         self._record_credits = _FIRST_CREDITS.records
@@ -49,11 +52,12 @@ class ProduceCall:
     def run(self, link: Link) -> bool:
         """Returns whether a temporary failure occurred, and raises a permanent one."""
         with self._outbox.changed:
-            self._outbox.unsent = deque(self._outbox.pending.values())
+            self._outbox.unsent = deque(self._outbox.pending)
         try:
             with link.attempt() as channel:
                 for response in self._responses(link, channel):
-                    self._outbox.settle(self._receive(response))
+                    self._receive(response)
+                    self._outbox.settle()
                 if self._in_flight:
                     raise Error("UNAVAILABLE", "the call ended without all results", "UNAVAILABLE")
         except Error as error:
@@ -62,7 +66,8 @@ class ProduceCall:
                 self._was_rejected = not self._has_response
                 raise
             with self._outbox.changed:
-                self._retried = dict.fromkeys(self._outbox.pending, error) | self._retried
+                missing = (number for batch in self._outbox.pending for number in batch.missing())
+                self._retried = dict.fromkeys(missing, error) | self._retried
             return True
         finally:
             self._end()
@@ -88,11 +93,11 @@ class ProduceCall:
     def _is_late(self) -> bool:
         """Allows for the time of the oldest batch in flight. An idle call owes only its end."""
         with self._outbox.changed:
-            sent = list(self._in_flight.values())
+            sent = self._in_flight.copy()
             since = self._heard_at
             if self._has_response:
                 since = max(since, sent[0].sent_at if sent else self._sends_until)
-        transfer = sum(record.size for record in sent if record.sent_at == sent[0].sent_at) / BYTES_PER_SECOND_MIN
+        transfer = sum(batch.size for batch in sent if batch.request == sent[0].request) / BYTES_PER_SECOND_MIN
         is_late = now() - since > RECORD_SECONDS + LATE_SECONDS + transfer
         return is_late and not self._patience.excuses(since, PATIENT_SECONDS + transfer)
 
@@ -110,36 +115,56 @@ class ProduceCall:
         outbox = self._outbox
         while now() < self._sends_until and not outbox.is_halted and (outbox.unsent or not outbox.is_closed):
             wakes_at = self._sends_until
-            if outbox.unsent and self._may_send(first := outbox.unsent[0]):
+            if outbox.unsent and self._may_send((first := outbox.unsent[0]).count_missing(), first.size):
                 wakes_at = min(wakes_at, first.put_at + self._linger)
-                if wakes_at <= now() or first.number < outbox.urgent_below or len(outbox.unsent) >= BATCH_RECORDS:
-                    return self._take_batch()
+                if wakes_at <= now() or self._is_urgent(first):
+                    return self._take_request()
             outbox.changed.wait(wakes_at - now())
         return None
 
-    def _may_send(self, record: Pending) -> bool:
-        return self._record_credits > 0 and min(record.size, _FIRST_CREDITS.bytes) <= self._byte_credits
+    def _is_urgent(self, batch: Batch) -> bool:
+        """Under load, the records of waiting threads collect while the previous batch is in flight."""
+        is_flushed = batch.first < self._outbox.urgent_below or self._outbox.is_closed
+        return not batch.is_open or is_flushed or (batch.is_awaited and not self._in_flight)
 
-    def _take_batch(self) -> pb.ProduceRequest | None:
+    def _may_send(self, count: int, size: int) -> bool:
+        return count <= self._record_credits and min(size, _FIRST_CREDITS.bytes) <= self._byte_credits
+
+    def _take_request(self) -> pb.ProduceRequest | None:
+        """Joins small batches, such as those that a resend leaves."""
         unsent = self._outbox.unsent
-        request = pb.ProduceRequest(batch={"batch": unsent[0].number, "settled_below": self._outbox.settled_below()})
-        records = request.batch.records
-        full_at = self._byte_credits - _BATCH_BYTES
+        batches: list[Batch] = []
+        count = size = 0
         sent_at = now()
-        while unsent and len(records) < BATCH_RECORDS and self._byte_credits > full_at and self._may_send(unsent[0]):
-            if sent_at - unsent[0].unknown_since > RESEND_SECONDS_MAX:
+        while unsent:
+            batch = unsent[0]
+            joined = (count + batch.count_missing(), size + batch.size)
+            if batches and (batch.is_open or joined[0] > BATCH_RECORDS or joined[1] > BATCH_BYTES):
                 break
-            record = unsent.popleft()
-            record.sent_at = sent_at
-            records.add(number=record.number).entry.MergeFromString(record.entry)
-            self._in_flight[record.number] = record
-            self._record_credits -= 1
-            self._byte_credits -= record.size
-        return request if records else None
+            is_too_old = any(sent_at - retry.unknown_since > RESEND_SECONDS_MAX for retry in batch.retries.values())
+            if is_too_old or not self._may_send(*joined):
+                break
+            batch.is_open = False
+            if batch.count_missing():
+                batches.append(batch)
+            else:
+                self._outbox.remove(batch)
+                self._outbox.changed.notify_all()
+            unsent.popleft()
+            count, size = joined
+        if not batches:
+            return None
 
-    def _receive(self, response: pb.ProduceResponse) -> list[tuple[Pending, Stored | Error]]:
-        results: list[tuple[Pending, Stored | Error]] = []
-        with self._outbox.changed:
+        for batch in batches:
+            batch.sent_at = sent_at
+            batch.request = batches[0].first
+        self._in_flight += batches
+        self._record_credits -= count
+        self._byte_credits -= size
+        return _encode(batches, self._outbox.settled_below())
+
+    def _receive(self, response: pb.ProduceResponse) -> None:
+        with self._outbox.lock:
             self._heard_at = now()
             if not self._has_response:
                 self._has_response = True
@@ -149,40 +174,88 @@ class ProduceCall:
                 self._record_credits += response.credits.records
                 self._byte_credits += response.credits.bytes
 
-            for stored in response.stored:
-                results.append((self._in_flight.pop(stored.number), Stored(stored.shard_id, stored.sequence_number)))
-            self._has_stored |= bool(results)
-
+            self._note_stored(response.stored_ranges)
             for failed in response.failed:
-                self._sends_until = 0
-                record = self._in_flight.pop(failed.number)
-                # Each record behind an invalid key would otherwise need a call of its own to fail.
-                error = self._invalid_keys.get(failed.blocked_by) or Error(failed.error.code, failed.error.message)
-                if failed.error.field.endswith("partition_key"):
-                    self._invalid_keys[record.number] = error
-                if error.code == "InternalFailure":
-                    record.unknown_since = min(record.unknown_since, record.sent_at)
-                if error.code in _RETRIED:
-                    self._retried[record.number] = error
-                elif error.code != "BlockedByEarlierFailure":
-                    results.append((record, error))
-                elif failed.blocked_by in self._retried:
-                    self._retried[record.number] = self._retried[failed.blocked_by]
-        return results
+                self._note_failed(failed)
+            if finished := set(response.finished_batches):
+                self._in_flight = [batch for batch in self._in_flight if batch.request not in finished]
+
+    def _batch_of(self, number: int) -> Batch:
+        return self._in_flight[bisect(self._in_flight, number, key=_FIRST) - 1]
+
+    def _note_stored(self, ranges: Iterable[pb.ProduceStoredRange]) -> None:
+        first = end = 0
+        for stored in ranges:
+            shard_id = stored.shard_id
+            sequence_number = int(stored.first_sequence_number)
+            for number in stored.numbers[:]:
+                if not first <= number < end:
+                    self._has_stored = True
+                    self._outbox.touched.add(batch := self._batch_of(number))
+                    first, end, outcomes, watchers = batch.first, batch.end, batch.outcomes, batch.watchers
+                outcomes[number] = (shard_id, sequence_number)
+                sequence_number += SEQUENCE_STEP
+                if number in watchers:
+                    self._outbox.ready.append(watchers[number])
+
+    def _note_failed(self, failed: pb.ProduceFailed) -> None:
+        self._sends_until = 0
+        self._failed.add(number := failed.number)
+        batch = self._batch_of(number)
+        # Each record behind an invalid key would otherwise need a call of its own to fail.
+        error = self._invalid_keys.get(failed.blocked_by) or Error(failed.error.code, failed.error.message)
+        if failed.error.field.endswith("partition_key"):
+            self._invalid_keys[number] = error
+        if error.code == "InternalFailure":
+            batch.note_unknown(number)
+        if error.code in _RETRIED:
+            self._retried[number] = error
+        elif error.code != "BlockedByEarlierFailure":
+            self._outbox.fail(batch, number, error)
+        elif failed.blocked_by in self._retried:
+            self._retried[number] = self._retried[failed.blocked_by]
 
     def _end(self) -> None:
         self._has_ended.set()
         with self._outbox.changed:
             self._sends_until = 0
             self._outbox.changed.notify_all()
-            for record in () if self._was_rejected else self._in_flight.values():
-                record.unknown_since = min(record.unknown_since, record.sent_at)
+            for batch in () if self._was_rejected else self._in_flight:
+                for number in batch.missing():
+                    if number not in self._failed:
+                        batch.note_unknown(number)
 
-            for number, record in self._outbox.pending.items():
-                cause = self._retried.get(number)
-                record.cause = cause or record.cause
-                # Progress excuses a wait for a turn. It must not keep the records of an unavailable shard retrying.
-                if self._has_stored and (not cause or cause.status or cause.code in _THROTTLED):
-                    record.failing_since = math.inf
-                elif cause:
-                    record.failing_since = min(record.failing_since, now())
+            for batch in self._outbox.pending:
+                for number in batch.missing():
+                    if (cause := self._retried.get(number)) or number in batch.retries:
+                        self._update(batch.retry(number), cause)
+
+    def _update(self, retry: Retry, cause: Error | None) -> None:
+        retry.cause = cause or retry.cause
+        # Progress excuses a wait for a turn. It must not keep the records of an unavailable shard retrying.
+        if self._has_stored and (not cause or cause.status or cause.code in _THROTTLED):
+            retry.failing_since = math.inf
+        elif cause:
+            retry.failing_since = min(retry.failing_since, now())
+
+
+def _encode(batches: list[Batch], settled_below: int) -> pb.ProduceRequest:
+    """The packed form allows no gaps in the numbers. The other one also lets the server check the hash keys."""
+    request = pb.ProduceRequest()
+    message = request.batch
+    message.batch = batches[0].request
+    message.settled_below = settled_below
+    has_gaps = batches[-1].end - batches[0].first > sum(batch.count_missing() for batch in batches)
+    if not has_gaps and not any(batch.hash_keys for batch in batches):
+        message.first_number = batches[0].first
+        message.packed_records = b"".join([pack(*batch.keys_and_datas()) for batch in batches])
+        return request
+    for batch in batches:
+        for number in batch.missing():
+            key, data, _ = batch.record(number)
+            entry = message.records.add(number=number).entry
+            entry.partition_key = key.decode()
+            entry.data = data
+            if number in batch.hash_keys:
+                entry.explicit_hash_key = batch.hash_keys[number]
+    return request

@@ -7,14 +7,16 @@ from concurrent.futures import Future
 from functools import cached_property
 from typing import Self
 
-from . import _exit, _gevent
+from . import _client, _exit, _gevent
+from ._batch import BATCH_BYTES, BATCH_RECORDS, RECORD_OVERHEAD_BYTES
 from ._client import PATIENT_PING, Client, claim_process, is_forked
 from ._clock import now, pause
 from ._errors import Error
 from ._handler_puts import watched
 from ._link import Link, stream_ref
-from ._outbox import RECORD_OVERHEAD_BYTES, RESEND_SECONDS_MAX, Outbox, Pending, Rejection, Stored
-from ._produce_call import BATCH_RECORDS, RECORD_SECONDS, ProduceCall
+from ._outbox import RESEND_SECONDS_MAX, Outbox, Rejection
+from ._produce_call import RECORD_SECONDS, ProduceCall
+from ._result import Result, Stored
 from ._timers import Patience
 from .v1 import records_pb2 as pb
 
@@ -31,6 +33,8 @@ class Producer:
     """Stores each record once, in order for each partition key. Threads can share it.
 
     A record waits `linger` seconds for a batch, and fails after `retry_timeout` seconds of retries without progress.
+    A thread that waits for its result ends the linger, as soon as no earlier batch is in flight. A callback does not.
+
     Creating a producer does not block, because it connects at the first `put`. Close it, or use it in `with`, to learn
     whether its last records were stored.
     """
@@ -46,7 +50,7 @@ class Producer:
     ) -> None:
         if not (linger >= 0 and buffer_bytes > 0 and retry_timeout > 0):
             raise ValueError(f"{buffer_bytes=} and {retry_timeout=} must be positive, and {linger=} at least 0")
-        self._opening = pb.ProduceOpen(stream=stream_ref(stream), unique_numbers=True)
+        self._opening = pb.ProduceOpen(stream=stream_ref(stream), unique_numbers=True, packed=True)
         self._opening.record_timeout.seconds = RECORD_SECONDS
         self._stream = stream
         self._client = client or Client()
@@ -78,44 +82,45 @@ class Producer:
                 until its cause has ended, and `put` waits up to 2 s to find that out.
             TypeError, ValueError: The key is no str, the data is not bytes, or both together exceed 10 MiB.
         """
-        claim_process()
+        if _client.has_seen_fork:
+            claim_process()
         if not isinstance(partition_key, str) or not isinstance(data, bytes):
             raise TypeError(f"put needs a str and bytes, not {type(partition_key).__name__} and {type(data).__name__}")
-        size = len(partition_key.encode()) + len(data)
+        key = partition_key.encode()
+        size = len(key) + len(data)
         if size > _RECORD_BYTES_MAX:
             raise ValueError(f"the record has {size} bytes, and no stream accepts more than {_RECORD_BYTES_MAX}")
-        entry = pb.PutEntry(partition_key=partition_key, data=data)
-        if explicit_hash_key is not None:
-            entry.explicit_hash_key = str(explicit_hash_key)
+        hash_key = None if explicit_hash_key is None else str(explicit_hash_key)
         outbox = self._outbox
-        record = Pending(entry.SerializeToString(), size, outbox.flushes.caller())
+        try:
+            caller = outbox.flushes.local.caller
+        except AttributeError:
+            caller = outbox.flushes.caller()
 
-        with outbox.changed:
-            if outbox.bytes >= self._buffer_bytes:
-                self._wait(lambda: outbox.bytes < self._buffer_bytes or outbox.is_closed, timeout)
-            if outbox.rejection and not outbox.is_closed:
-                self._probe(outbox.rejection, timeout)
-            if outbox.rejection:
-                raise Error(*outbox.rejection.error.args)
-            if outbox.is_closed:
+        with outbox.lock:
+            while not (batch := outbox.newest).is_open or outbox.bytes >= self._buffer_bytes or outbox.is_closed:
+                self._admit(timeout)
+            # This paragraph has no call and no loop, where Python could run a signal handler.
+            number = batch.end
+            batch.fields += (key, data, caller)
+            if hash_key is not None:
+                batch.hash_keys[number] = hash_key
+            batch.size += size
+            batch.charge += (charge := size + RECORD_OVERHEAD_BYTES)
+            outbox.bytes += charge
+            batch.end = number + 1
+
+            if batch.size >= BATCH_BYTES or batch.end - batch.first >= BATCH_RECORDS:
+                outbox.seal(batch)
+            result = Result(batch, number)
+            # Under a tracer, a signal handler can close the producer between any two lines.
+            if outbox.is_finished and not result.done():
                 raise _closed()
-            if not self._thread:
-                self._start()
-            record.number = outbox.next_number
-            record.put_at = now()
-            outbox.next_number += 1
-            outbox.bytes += size + RECORD_OVERHEAD_BYTES
             if watched and (handler_puts := watched.get(threading.get_ident())):
-                handler_puts.note(record, outbox)
-            outbox.pending[record.number] = record
-            outbox.unsent.append(record)
-            if len(outbox.unsent) in (1, BATCH_RECORDS):
-                outbox.changed.notify_all()
-            # A signal handler can close the producer between any two of these lines.
-            if outbox.is_finished and not record.done():
-                outbox.abandon(_closed())
-                raise _closed()
-        return record
+                handler_puts.note(result, outbox)
+                batch.watchers[number] = result
+                result.is_settled = number in batch.outcomes
+        return result
 
     def flush(self, timeout: float | None = None) -> None:
         """Sends the queued records at once, and blocks until all that were put before it have their results.
@@ -131,7 +136,7 @@ class Producer:
         claim_process()
         outbox = self._outbox
         with outbox.changed:
-            flush = outbox.flushes.begin(outbox.next_number)
+            flush = outbox.flushes.begin(outbox.newest.end)
             try:
                 self._wait(lambda: outbox.settled_below() >= flush.end, timeout)
             finally:
@@ -174,12 +179,29 @@ class Producer:
                 raise
             exception.add_note(f"The producer did not store all records: {error}")
 
+    def _admit(self, timeout: float | None) -> None:
+        """Waits for free space, and opens a batch if none is open."""
+        claim_process()
+        outbox = self._outbox
+        if outbox.bytes >= self._buffer_bytes:
+            self._wait(lambda: outbox.bytes < self._buffer_bytes or outbox.is_closed, timeout)
+        if outbox.rejection and not outbox.is_closed:
+            self._probe(outbox.rejection, timeout)
+        if outbox.rejection:
+            raise Error(*outbox.rejection.error.args)
+        if outbox.is_closed:
+            raise _closed()
+        if not self._thread:
+            self._start()
+        if not outbox.newest.is_open:
+            outbox.open_batch()
+
     def _wait(self, is_ready: Callable[[], bool], timeout: float | None) -> None:
         if threading.current_thread() is self._thread:
             raise RuntimeError("a callback cannot wait for its own producer: pass the work to another thread")
         self._outbox.hurry()
         if not self._outbox.changed.wait_for(is_ready, timeout):
-            raise TimeoutError(f"{len(self._outbox.pending)} records have no result after {timeout} s")
+            raise TimeoutError(f"{self._outbox.count_missing()} records have no result after {timeout} s")
 
     def _probe(self, rejection: Rejection, timeout: float | None) -> None:
         outbox = self._outbox
@@ -226,7 +248,7 @@ class Producer:
                 with _gevent.exit_in_main_greenlet():
                     self._repeat_calls()
                     return
-                self._outbox.finish_settling()
+                self._outbox.settle()
         finally:
             self._finish()
 
@@ -259,8 +281,8 @@ class Producer:
     def _reject(self, error: Error) -> None:
         with self._outbox.changed:
             self._outbox.rejection = Rejection(error, now() + _PROBE_PAUSE_SECONDS)
-            failed = [(record, error) for record in self._outbox.pending.values()]
-        self._outbox.settle(failed)
+            self._outbox.fail_all(error)
+        self._outbox.settle()
         self._link.close()
 
     def _finish(self) -> None:
@@ -268,25 +290,29 @@ class Producer:
         self._halt()
         try:
             with outbox.changed:
-                failed = [(record, _closed()) for record in outbox.pending.values() if not record.done()]
-            outbox.settle(failed)
+                outbox.fail_all(_closed())
+            outbox.settle()
         finally:
             self._link.close()
             with outbox.changed:
                 # A callback that raises SystemExit leaves its records here.
-                outbox.abandon(_closed())
+                outbox.abandon()
                 outbox.is_finished = True
                 outbox.changed.notify_all()
 
     def _fail_overdue(self) -> None:
         time = now()
-        with self._outbox.changed:
-            overdue = [
-                (record, Error("TimedOut", f"not acknowledged after {time - record.put_at:.0f} s: {record.cause}"))
-                for record in self._outbox.pending.values()
-                if time - record.failing_since > self._retry_timeout or time - record.unknown_since > RESEND_SECONDS_MAX
-            ]
-        self._outbox.settle(overdue)
+        outbox = self._outbox
+        with outbox.changed:
+            for batch in outbox.pending:
+                # One record of an unavailable shard must not keep its whole batch in the buffer.
+                outbox.bytes -= batch.shrink()
+                for number, retry in sorted(batch.retries.items()):
+                    is_overdue = time - retry.failing_since > self._retry_timeout
+                    if is_overdue or time - retry.unknown_since > RESEND_SECONDS_MAX:
+                        message = f"not acknowledged after {time - batch.put_at:.0f} s: {retry.cause}"
+                        outbox.fail(batch, number, Error("TimedOut", message))
+        outbox.settle()
 
 
 def _closed() -> Error:
