@@ -11,7 +11,7 @@ from ._records import Gap, Record
 _RECORD_OVERHEAD_BYTES = 400
 _BYTES_MAX = 8 << 20
 _WAITING_BYTES_MAX = 64 << 20
-_DATA = operator.attrgetter("data")
+DATA = operator.attrgetter("data")
 
 
 class Delivery(NamedTuple):
@@ -41,7 +41,7 @@ class _Shard:
 
 
 def _size(records: list[Record]) -> int:
-    return sum(map(len, map(_DATA, records))) + len(records) * _RECORD_OVERHEAD_BYTES
+    return sum(map(len, map(DATA, records))) + len(records) * _RECORD_OVERHEAD_BYTES
 
 
 class Backlog:

@@ -8,6 +8,7 @@ from ._clock import now
 from ._control_link import ControlLink
 from ._errors import Error, log
 from ._handler_puts import Call, hurry
+from ._records import Record
 from .v1 import consumer_groups_pb2 as pb
 from .v1.consumer_groups_pb2_grpc import ConsumerGroupsStub
 
@@ -33,6 +34,8 @@ class Lease:
         self.confirmed_at = -math.inf
         self.release = pb.RELEASE_UNSPECIFIED
         self.has_ended = False
+        # Between `enter` and `exit`, the last record whose call has returned without a put. Setting it needs no lock.
+        self.returned: Record | None = None
         self._processed: Position | None = None
         self._saved: Position | None = None
         self._held: list[_Held] = []
@@ -56,12 +59,12 @@ class Lease:
     def exit(self, processed: Position, call: Call | None = None) -> None:
         """`call` has the puts that are not stored yet."""
         with self._state:
+            self._pass_returned()
+            self.returned = None
             if call:
                 self._held.append(_Held(call, processed))
-            elif self._held:
-                self._held[-1].end = processed
             else:
-                self._processed = processed
+                self._pass(processed)
             self._is_in_handler = self._is_overrun = False
 
     def hurry_puts(self) -> bool:
@@ -129,6 +132,7 @@ class Lease:
     def _advance(self) -> None:
         """Also forgets the finished calls behind an unfinished one, so the producers' buffers bound their number."""
         with self._state:
+            self._pass_returned()
             waiting: list[_Held] = []
             for held in self._held:
                 if held.call.puts:
@@ -139,7 +143,18 @@ class Lease:
                     self._processed = held.end
             self._held = waiting
 
+    def _pass_returned(self) -> None:
+        if record := self.returned:
+            self._pass((record.sequence_number, record.sub_sequence_number))
+
+    def _pass(self, position: Position) -> None:
+        if self._held:
+            self._held[-1].end = position
+        else:
+            self._processed = position
+
     def _end(self) -> None:
+        self._advance()
         if not self.has_ended and (self._held or self._processed != self._saved):
             log.warning("lost the lease on %s: its records since the last checkpoint may repeat", self.id.shard_id)
         self.has_ended = True

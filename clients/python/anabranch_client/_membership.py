@@ -1,25 +1,27 @@
 """Keeps a worker in its group, and turns the events of its Consume calls into work for the handler."""
 
 import contextlib
+import itertools
 import math
-from collections.abc import Generator, Iterator, Sequence
+from collections.abc import Generator, Iterator
 from datetime import UTC, datetime
 
 import grpc
 
 from ._aggregates import MAGIC, unpack
-from ._backlog import Backlog, Delivery
+from ._backlog import DATA, Backlog, Delivery
 from ._batch_size import BatchSize
 from ._client import Client
 from ._clock import now, pause
 from ._errors import Error, log
-from ._inbox import CHANNEL_OPTION, Inbox
+from ._inbox import CHANNEL_OPTION, Event, Inbox
 from ._keeper import Keeper
 from ._lease import Lease
 from ._link import Link
+from ._packed import records_of
 from ._read_watch import ReadWatch
 from ._records import Gap, Record
-from .v1 import common_pb2, records_pb2, streams_pb2
+from .v1 import common_pb2, streams_pb2
 from .v1 import consumer_groups_pb2 as pb
 from .v1.streams_pb2_grpc import StreamsStub
 
@@ -111,13 +113,12 @@ class Membership:
         keeper.renewed_at = now()
         is_first = True
         while not keeper.is_stopping:
-            if not backlog.is_full() and (taken := inbox.take(backlog.due_at - now())):
-                event, read_at = taken
-                self._accept(event, read_at, backlog)
+            if not backlog.is_full() and (event := inbox.take(backlog.due_at - now())):
+                self._accept(event, backlog)
                 if is_first:
                     # Not earlier, because a slow lookup of the host would make the first check late.
                     self._watch.check_on(channel)
-                if is_first or event.records.millis_behind_latest > _SHORTEST_RETENTION_MS:
+                if is_first or event.response.records.millis_behind_latest > _SHORTEST_RETENTION_MS:
                     is_first = False
                     yield from self._expiry_gaps()
             elif delivery := backlog.take(size.records, now()):
@@ -128,11 +129,13 @@ class Membership:
                 if delivery.lease.has_ended or delivery.lease.release:
                     backlog.drop(delivery.lease)
 
-    def _accept(self, event: pb.ConsumeResponse, read_at: float, backlog: Backlog) -> None:
+    def _accept(self, received: Event, backlog: Backlog) -> None:
+        event, chunks, _, read_at = received
         leases = self.keeper.leases
         match event.WhichOneof("event"):
             case "records" if not (lease := leases[event.records.lease.epoch]).has_ended and not lease.release:
-                if records := self._records(lease, stored := event.records.records):
+                stored = records_of(chunks, lease.id.shard_id, lease.id.epoch) or _plain(event.records)
+                if records := self._parts(lease, stored) if self._unpacks else stored:
                     backlog.add(lease, records, (stored[-1].sequence_number, None), read_at)
             case "heartbeat":
                 self.keeper.heartbeat(event.heartbeat)
@@ -172,31 +175,22 @@ class Membership:
             return []
         return [Gap(gap.shard_id, gap.end.ToDatetime(UTC), None) for gap in group.gaps]
 
-    def _records(self, lease: Lease, stored: Sequence[records_pb2.Record]) -> list[Record]:
-        """This loop is most of a fast worker's time."""
-        shard_id = lease.id.shard_id
-        epoch = lease.id.epoch
-        unpacks = self._unpacks
-        resumed = lease.start.sequence_number if unpacks else None
+    def _parts(self, lease: Lease, stored: list[Record]) -> list[Record]:
+        """Replaces the aggregates with their parts. A lease that resumes inside a record gets that record first."""
+        resumed = lease.start.sequence_number
+        is_resuming = stored and stored[0].sequence_number == resumed
+        if not is_resuming and not any(map(bytes.startswith, map(DATA, stored), itertools.repeat(MAGIC))):
+            return stored
         records = []
-        arrival_seconds = None
         for record in stored:
-            data = record.data
-            number = record.sequence_number
-            time = record.arrival
-            # The records of one put share their time.
-            if (seconds := time.seconds + time.nanos / 1e9) != arrival_seconds:
-                arrival_seconds = seconds
-                arrival = datetime.fromtimestamp(seconds, UTC)
-
-            parts = unpack(data, shard_id, number, self._list_shards) if unpacks and data.startswith(MAGIC) else None
+            _, data, shard_id, number, _, arrival, epoch = record
+            parts = unpack(data, shard_id, number, self._list_shards) if data.startswith(MAGIC) else None
             if parts is not None:
                 for index, key, part in parts:
                     if number != resumed or index > lease.start.sub_sequence_number:
                         records.append(Record(key, part, shard_id, number, index, arrival, epoch))
             elif number != resumed:
-                fields = (record.partition_key, data, shard_id, number, None, arrival, epoch)
-                records.append(tuple.__new__(Record, fields))
+                records.append(record)
         return records
 
     def _list_shards(self, shard_id: str) -> list[common_pb2.Shard]:
@@ -220,3 +214,20 @@ class Membership:
             if not page.next_token:
                 return shards
             request = streams_pb2.ListShardsRequest(next_token=page.next_token)
+
+
+def _plain(event: pb.ConsumeResponse.Records) -> list[Record]:
+    """The server may always send this form instead of chunks."""
+    shard_id = event.lease.shard_id
+    epoch = event.lease.epoch
+    records = []
+    arrival_seconds = None
+    for record in event.records:
+        time = record.arrival
+        # The records of one put share their time.
+        if (seconds := time.seconds + time.nanos / 1e9) != arrival_seconds:
+            arrival_seconds = seconds
+            arrival = datetime.fromtimestamp(seconds, UTC)
+        fields = (record.partition_key, record.data, shard_id, record.sequence_number, None, arrival, epoch)
+        records.append(tuple.__new__(Record, fields))
+    return records

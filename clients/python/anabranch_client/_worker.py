@@ -4,7 +4,7 @@ import contextlib
 import math
 import secrets
 import socket
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from datetime import datetime, timedelta
 from types import AsyncGeneratorType, GeneratorType
 from typing import Any, Literal
@@ -23,6 +23,8 @@ from ._records import Gap, Record
 from .v1 import consumer_groups_pb2 as pb
 
 _MAX_CALL_TIME = 300
+# Quick calls share one check of their lease for this long.
+_RUN_SECONDS = 0.001
 
 
 class Worker:
@@ -106,11 +108,33 @@ class Worker:
         puts = self._puts
         size = BatchSize(self._request.max_records, self._request.max_records, self._max_call_time)
 
+        def call_each(lease: Lease, rest: Iterator[Record]) -> Record:
+            """Returns the record of the last call."""
+            ends_at = keeper.call_started_at + _RUN_SECONDS
+            for record in rest:
+                try:
+                    result = handler(record)
+                except Exception as exception:
+                    self._add_notes(exception, "The handler", record.shard_id, *[record.sequence_number] * 2)
+                    raise
+                if result is not None:
+                    _check_finished(result)
+                if puts.call or keeper.is_stopping or now() > ends_at:
+                    break
+                lease.returned = record
+            return record
+
         def process(lease: Lease, records: list[Record], end: Position) -> None:
-            for record in records:
-                if not keeper.enter(lease):
-                    return
-                if self._call(handler, record, (record,)) > keeper.lease_time / 2:
+            rest = iter(records)
+            record = None
+            while record is not records[-1] and keeper.enter(lease):
+                keeper.call_started_at = started_at = now()
+                try:
+                    record = call_each(lease, rest)
+                finally:
+                    keeper.call_started_at = math.inf
+                keeper.busy_seconds += (seconds := now() - started_at)
+                if seconds > keeper.lease_time / 2:
                     lease.check_overrun(keeper.lease_time)
                 done = end if record is records[-1] else (record.sequence_number, record.sub_sequence_number)
                 lease.exit(done, puts.call and puts.end_call(record.shard_id, done[0], done[0]))
@@ -198,10 +222,7 @@ class Worker:
             raise
         finally:
             keeper.call_started_at = math.inf
-        if result is not None and hasattr(result, "__await__"):
-            raise TypeError("a handler must finish its work before it returns: call an async one in an asyncio.Runner")
-        if isinstance(result, GeneratorType | AsyncGeneratorType):
-            raise TypeError("a handler must finish its work before it returns, so it cannot be a generator")
+        _check_finished(result)
 
         seconds = now() - started_at
         keeper.busy_seconds += seconds
@@ -212,3 +233,10 @@ class Worker:
         skip = f"anabranch consumer skip {self._stream} {self._request.group.name} --force --through"
         exception.add_note(f"{subject} failed in {shard_id}, at {numbers}.")
         exception.add_note(f"To skip all records of this call, run `{skip} {last}`.")
+
+
+def _check_finished(result: object) -> None:
+    if hasattr(result, "__await__"):
+        raise TypeError("a handler must finish its work before it returns: call an async one in an asyncio.Runner")
+    if isinstance(result, GeneratorType | AsyncGeneratorType):
+        raise TypeError("a handler must finish its work before it returns, so it cannot be a generator")

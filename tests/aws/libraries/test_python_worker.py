@@ -1,5 +1,8 @@
 """The Python worker's interface and reports. tests/aws/contract has its behaviour under faults."""
 
+import math
+import pickle
+import random
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor, as_completed
@@ -30,6 +33,11 @@ def worker(node, stream):
 
 def _put(client, stream, *datas, **fields):
     client.put_records(StreamName=stream, Records=[{"PartitionKey": "key", "Data": data, **fields} for data in datas])
+
+
+def _text(size):
+    """It shrinks to half. The server would send data that shrinks much more in the plain form."""
+    return random.Random(size).randbytes(size // 2).hex().encode()
 
 
 def _batches(worker, meanwhile=lambda _batches: None):
@@ -66,6 +74,60 @@ def the_next_worker_continues_at_the_failed_batch_inside_an_aggregate(node, clie
     assert _batches(worker(max_records=3)) == [[b"2", b"3", b"4"], [b"end"]]
     assert _batches(worker("whole", unpack_aggregates=False)) == [[packed, b"end"]]
     assert not caplog.records
+
+
+def the_next_worker_continues_at_the_record_that_failed_among_quick_calls(client, stream, worker):
+    parts = [_text(300 + 2 * number) for number in range(50)]
+    _put(client, stream, *map(_text, range(100, 200, 2)), aggregate([("key", None, data) for data in parts]), b"end")
+    with pytest.raises(ZeroDivisionError):
+        worker().run(lambda record: 1 / (record.data != parts[20]))
+    assert [data for batch in _batches(worker()) for data in batch] == [*parts[20:], b"end"]
+
+
+def a_call_that_hangs_does_not_hold_the_checkpoint_of_the_quick_calls_before_it(node, client, stream, worker):
+    _put(client, stream, b"first", b"second", b"end")
+    request = pb.DescribeConsumerGroupRequest(group={"stream": {"name": stream}, "name": "group"})
+    numbers = []
+
+    def checkpoint():
+        [shard] = consumer_groups(node.api).DescribeConsumerGroup(request, timeout=CALL_SECONDS_MAX).shards
+        return shard.checkpoint.sequence_number
+
+    def handle(record):
+        if record.data == b"end":
+            wait_until(lambda: checkpoint() == numbers[-1], "the checkpoint")
+            hanging.stop()
+        numbers.append(record.sequence_number)
+
+    (hanging := worker()).run(handle)
+    assert len(numbers) == 3
+
+
+def records_from_compressed_chunks_equal_those_of_the_plain_form(client, stream, worker, monkeypatch):
+    def read(group):
+        records = []
+        reader = worker(group)
+        reader.run(lambda record: records.append(record._replace(epoch=0)) or (record.data == b"end" and reader.stop()))
+        return records
+
+    _put(client, stream, *map(_text, range(0, 20_000, 250)), b"end")
+    compressed = read("compressed")
+    monkeypatch.setattr(library._inbox, "READ_METADATA", [])
+    assert compressed == read("plain") == pickle.loads(pickle.dumps(compressed))
+    assert len(compressed) == 81
+
+
+def the_read_ahead_counts_expanded_bytes(node, client, stream):
+    for _ in range(6):
+        _put(client, stream, _text(900_000))
+    messages = library.v1.consumer_groups_pb2
+    group = {"stream": {"name": stream}, "name": "group"}
+    request = messages.ConsumeRequest(group=group, worker_name="idle", start={"oldest": True}, max_records=1)
+    with library.Client(node.api).channel() as channel, closing(library._inbox.Inbox(channel, request)) as inbox:
+        wait_until(lambda: inbox.waiting_since == math.inf, "a full inbox")
+        assert inbox.read_bytes < 2 * 900_000
+        events = [inbox._events.get() for _ in range(inbox._events.qsize())]
+    assert sum(len(event.chunks) for event in events) == 3
 
 
 def a_batch_that_outlasts_its_lease_is_reported_and_returns_in_smaller_ones(node, client, stream, worker, caplog):
