@@ -11,6 +11,7 @@ const (
 // work is records or a gap. With neither, the shard has ended.
 type work struct {
 	records []Record
+	array   []Record // The whole slice, for its reuse after these last records of it.
 	gap     *Gap
 	end     position
 	readAt  time.Time
@@ -26,6 +27,7 @@ type shardBacklog struct {
 // backlog has the received records that the handler has not got yet. It joins them into batches, and chooses the next shard.
 type backlog struct {
 	maxRecords int
+	keepsApart bool // Joining would only copy the records if the handler gets one at a time.
 	maxWait    time.Duration
 	size       int
 	shards     map[*lease]*shardBacklog
@@ -93,6 +95,9 @@ func (b *backlog) take(recordsMax int, now time.Time) (*lease, work) {
 		shard.pop()
 		shard.breaks--
 	} else {
+		if b.keepsApart {
+			recordsMax = min(recordsMax, len(taken.records))
+		}
 		taken = shard.join(recordsMax)
 		b.count(shard, -len(taken.records), -sizeOf(taken.records))
 	}
@@ -166,6 +171,7 @@ func (s *shardBacklog) join(recordsMax int) (batch work) {
 
 		batch.end = next.end
 		if next.records = next.records[count:]; len(next.records) == 0 {
+			batch.array = next.array
 			s.pop()
 		} else {
 			batch.end = batch.records[len(batch.records)-1].position()

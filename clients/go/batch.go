@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc/mem"
+
 	pb "anabranch/anabranchv1"
 )
 
@@ -21,16 +23,17 @@ const (
 	hashKeyBytes = 16
 )
 
-// batch has the records of one message. They are packed, as ProduceBatch in records.proto specifies. That form allows
+// batch has records that are sent together. They are packed, as ProduceBatch in records.proto specifies. That form allows
 // no gap between their numbers and no invalid hash key, so either turns them into messages.
 type batch struct {
 	results       []*Result
 	packed        []byte
 	messages      []*pb.ProduceRecord
 	size          int // Data and keys, as credits count them.
-	settled       int // The records before this index have their results.
+	unsettled     int
 	putAt, sentAt time.Time
-	isLent        bool // Whether a call has ended without all its results.
+	isSent        bool // By the current call.
+	isLent        bool // Whether an earlier call has sent it. gRPC may still be reading its buffer then.
 }
 
 var spareBatches = sync.Pool{New: func() any { return &batch{} }}
@@ -55,6 +58,12 @@ func (b *batch) last() uint64 { return b.results[len(b.results)-1].number }
 
 func (b *batch) isFull() bool { return len(b.results) == batchRecords || b.size >= batchBytes }
 
+func (b *batch) isInFlight(r *Result) bool { return b.isSent && !r.isReturned }
+
+func (b *batch) isTooLateToResend() bool {
+	return b.isLent && slices.ContainsFunc(b.results, (*Result).isTooLateToResend)
+}
+
 func (b *batch) accepts(r *Result) bool {
 	return len(b.results) < batchRecords && b.size+int(r.size) <= batchBytes && b.last()+1 == r.number && b.sentAt.IsZero()
 }
@@ -69,6 +78,7 @@ func (b *batch) add(r *Result, partitionKey string, hashKey *string, data []byte
 		}
 	}
 	b.results = append(b.results, r)
+	b.unsettled++
 	b.size += int(r.size)
 	if b.messages != nil {
 		entry := &pb.PutEntry{PartitionKey: partitionKey, ExplicitHashKey: hashKey, Data: bytes.Clone(data)}
@@ -113,11 +123,11 @@ func (b *batch) unpack() {
 
 // dropSettled prepares a resend.
 func (b *batch) dropSettled() {
-	if !slices.ContainsFunc(b.results, func(r *Result) bool { return r.isSettled }) {
+	if b.unsettled == len(b.results) {
 		return
 	}
 	b.unpack()
-	kept := batch{putAt: b.putAt, sentAt: b.sentAt}
+	kept := batch{unsettled: b.unsettled, isLent: b.isLent, putAt: b.putAt, sentAt: b.sentAt}
 	for index, r := range b.results {
 		if !r.isSettled {
 			kept.results = append(kept.results, r)
@@ -135,11 +145,21 @@ func (b *batch) find(number uint64) *Result {
 	return b.results[sort.Search(len(b.results), func(index int) bool { return b.results[index].number >= number })]
 }
 
-func (b *batch) request(settledBelow uint64) *pb.ProduceRequest {
-	message := &pb.ProduceBatch{Batch: b.first(), SettledBelow: settledBelow, Records: b.messages}
-	if b.messages == nil {
-		message.FirstNumber = b.first()
-		message.PackedRecords = b.packed
+// continues returns whether one message can have both batches.
+func (b *batch) continues(before *batch) bool {
+	return b.messages == nil && before.messages == nil && b.first() == before.last()+1
+}
+
+// requestFor takes batches that each continue the one before.
+func requestFor(batches []*batch, settledBelow uint64) batchRequest {
+	first := batches[0]
+	message := &pb.ProduceBatch{Batch: first.first(), SettledBelow: settledBelow, Records: first.messages}
+	request := batchRequest{ProduceRequest: &pb.ProduceRequest{Step: &pb.ProduceRequest_Batch{Batch: message}}}
+	if first.messages == nil {
+		message.FirstNumber = first.first()
+		for _, b := range batches {
+			request.packed = append(request.packed, mem.SliceBuffer(b.packed))
+		}
 	}
-	return &pb.ProduceRequest{Step: &pb.ProduceRequest_Batch{Batch: message}}
+	return request
 }

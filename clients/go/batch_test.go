@@ -11,11 +11,20 @@ import (
 	pb "anabranch/anabranchv1"
 )
 
+// decoded returns the message that the server receives.
+func decoded(settledBelow uint64, batches ...*batch) *pb.ProduceBatch {
+	var request pb.ProduceRequest
+	if err := proto.Unmarshal(must(codec{}.Marshal(requestFor(batches, settledBelow))).Materialize(), &request); err != nil {
+		panic(err)
+	}
+	return request.GetBatch()
+}
+
 func TestABatchHasTheDocumentedLayout(t *testing.T) {
 	var b batch
 	b.add(&Result{number: 7}, "a", nil, []byte("hi"))
 	b.add(&Result{number: 8}, "b", new("258"), nil)
-	message := b.request(0).GetBatch()
+	message := decoded(0, &b)
 	equal(t, message.FirstNumber, 7)
 	equal(t, fmt.Sprintf("%x", message.PackedRecords), "000161026869"+"01"+fmt.Sprintf("%032x", 258)+"016200")
 }
@@ -36,14 +45,15 @@ func TestAResentBatchHasExactlyTheRecordsWithoutAResult(t *testing.T) {
 			b.add(&Result{number: 5 + number, size: 1}, entry.PartitionKey, entry.ExplicitHashKey, entry.Data)
 		}
 		b.dropSettled()
-		equal(t, len(b.request(0).GetBatch().PackedRecords) > 0, isValid)
+		equal(t, len(decoded(0, &b).PackedRecords) > 0, isValid)
 
 		for len(expected) > 1 {
 			index := chance.IntN(len(expected))
 			b.find(expected[index].Number).isSettled = true
+			b.unsettled--
 			expected = slices.Delete(expected, index, index+1)
 			b.dropSettled()
-			equal(t, proto.Equal(b.request(0).GetBatch(), &pb.ProduceBatch{Batch: expected[0].Number, Records: expected}), true)
+			equal(t, proto.Equal(decoded(0, &b), &pb.ProduceBatch{Batch: expected[0].Number, Records: expected}), true)
 			equal(t, b.size, len(expected))
 		}
 	}

@@ -2,6 +2,7 @@ package anabranch
 
 import (
 	"encoding/binary"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -32,6 +33,9 @@ var expander = sync.OnceValue(func() *zstd.Decoder {
 	return decoder
 })
 
+// spareRecords has the empty slices that Run has finished with. A handler of batches may keep its slice.
+var spareRecords = sync.Pool{New: func() any { return new([]Record) }}
+
 type chunk struct {
 	counter uint64
 	arrival time.Time
@@ -47,7 +51,8 @@ func recordsOf(event *pb.ConsumeResponse_Records) ([]Record, error) {
 	}
 	shardID := event.Lease.GetShardId()
 	epoch := event.Lease.GetEpoch()
-	records := make([]Record, 0, len(event.Records)+count)
+	count += len(event.Records)
+	records := slices.Grow(*spareRecords.Get().(*[]Record), count)
 	for _, r := range event.Records {
 		records = append(records, Record{r.PartitionKey, r.Data, shardID, r.SequenceNumber, nil, r.Arrival.AsTime(), epoch})
 	}
@@ -69,7 +74,7 @@ func recordsOf(event *pb.ConsumeResponse_Records) ([]Record, error) {
 			digits := number.text()
 			if numbers.Cap()-numbers.Len() < len(digits) {
 				numbers.Reset()
-				numbers.Grow(min(numberBlockBytes, len(digits)*(cap(records)-len(records))))
+				numbers.Grow(min(numberBlockBytes, len(digits)*(count-len(records))))
 			}
 			numbers.Write(digits)
 			text := numbers.String()[numbers.Len()-len(digits):]

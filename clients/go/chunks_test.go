@@ -84,7 +84,7 @@ func TestACarryReachesEveryDigit(t *testing.T) {
 	for digits := range 57 {
 		nines := "0" + strings.Repeat("9", digits)
 		number := parseDecimal(nines)
-		number.add([]uint64{1}, 1)
+		number.add(step{1}, 1)
 		equal(t, string(number.text()), "1"+strings.Repeat("0", digits))
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/experimental"
 	health "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 )
@@ -45,6 +46,7 @@ type Client struct {
 const (
 	defaultEndpoint   = "http://127.0.0.1:4567"
 	socketBufferBytes = 256 << 10
+	windowBytes       = 8 << 20
 )
 
 var (
@@ -161,6 +163,10 @@ func (c *Client) open(endpoint string, received *atomic.Int64, pingPause time.Du
 		// The defaults of 32 KiB need several system calls for each batch.
 		grpc.WithReadBufferSize(socketBufferBytes),
 		grpc.WithWriteBufferSize(socketBufferBytes),
+		// This fills a fast, distant link. gRPC's probe of the bandwidth would add a ping to most responses.
+		grpc.WithStaticStreamWindowSize(windowBytes),
+		grpc.WithStaticConnWindowSize(windowBytes),
+		experimental.WithBufferPool(framePool{}),
 		// A record can have 10 MiB, which is more than gRPC's default limit.
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(16 << 20)),
 	}

@@ -22,6 +22,12 @@ var (
 	withCodec  = grpc.ForceCodecV2(codec{})
 )
 
+// batchRequest has its packed records outside the message, where no interceptor can keep a buffer that is reused.
+type batchRequest struct {
+	*pb.ProduceRequest
+	packed mem.BufferSlice
+}
+
 // codec is protobuf, but copies no packed records. gRPC's own also clears a megabyte for each message above 32 KiB.
 type codec struct{}
 
@@ -29,18 +35,16 @@ type codec struct{}
 func (codec) Name() string { return "" }
 
 func (codec) Marshal(message any) (mem.BufferSlice, error) {
-	request, _ := message.(*pb.ProduceRequest)
-	batch := request.GetBatch()
-	packed := batch.GetPackedRecords()
-	if len(packed) == 0 {
+	request, _ := message.(batchRequest)
+	if len(request.packed) == 0 {
 		encoded, err := proto.Marshal(message.(proto.Message))
 		return mem.BufferSlice{mem.SliceBuffer(encoded)}, err
 	}
-
-	fields, err := proto.Marshal(&pb.ProduceBatch{Batch: batch.Batch, SettledBelow: batch.SettledBelow, FirstNumber: batch.FirstNumber})
-	fields = appendFieldHead(fields, packedRecordsField, len(packed))
-	head := append(appendFieldHead(nil, batchField, len(fields)+len(packed)), fields...)
-	return mem.BufferSlice{mem.SliceBuffer(head), mem.SliceBuffer(packed)}, err
+	size := request.packed.Len()
+	fields, err := proto.Marshal(request.GetBatch())
+	fields = appendFieldHead(fields, packedRecordsField, size)
+	head := append(appendFieldHead(nil, batchField, len(fields)+size), fields...)
+	return append(mem.BufferSlice{mem.SliceBuffer(head)}, request.packed...), err
 }
 
 func (codec) Unmarshal(data mem.BufferSlice, message any) error {

@@ -10,21 +10,20 @@ import (
 	pb "anabranch/anabranchv1"
 )
 
-func TestTheCodecWritesWhatProtobufReads(t *testing.T) {
+func TestJoinedBatchesArriveAsOne(t *testing.T) {
 	for seed := range uint64(300) {
 		chance := rand.New(rand.NewPCG(seed, 0))
-		var b batch
 		first := 1 + chance.Uint64()>>(1+chance.IntN(63))
-		for number := range 1 + chance.Uint64N(100) {
+		expected := &pb.ProduceBatch{Batch: first, FirstNumber: first, SettledBelow: chance.Uint64N(first)}
+		var batches []*batch
+		for number := range 1 + chance.Uint64N(5) {
+			b := &batch{}
 			b.add(&Result{number: first + number}, anyText(chance), nil, []byte(anyText(chance)))
+			equal(t, number == 0 || b.continues(batches[number-1]), true)
+			batches = append(batches, b)
+			expected.PackedRecords = append(expected.PackedRecords, b.packed...)
 		}
-		if seed%3 == 0 {
-			b.unpack()
-		}
-		sent := b.request(chance.Uint64N(first))
-		var read pb.ProduceRequest
-		equal(t, proto.Unmarshal(must(codec{}.Marshal(sent)).Materialize(), &read), nil)
-		equal(t, proto.Equal(&read, sent), true)
+		equal(t, proto.Equal(decoded(expected.SettledBelow, batches...), expected), true)
 	}
 }
 

@@ -26,6 +26,8 @@ func (m *membership) deliver(ctx context.Context, l *lease, next work) error {
 		return err
 	case len(next.records) == 0:
 		return m.release(ctx, l, pb.Release_RELEASE_FINISH)
+	case !m.takesBatches && next.array != nil:
+		defer spareRecords.Put(new(next.array[:0]))
 	}
 	return m.call(ctx, l, next)
 }

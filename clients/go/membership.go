@@ -107,6 +107,7 @@ func (m *membership) consume(ctx context.Context, conn *grpc.ClientConn) error {
 // serve takes all events that have arrived before each delivery.
 func (m *membership) serve(ctx context.Context, events *inbox) (err error) {
 	waiting := newBacklog(m.MaxRecords, m.MaxWait)
+	waiting.keepsApart = !m.takesBatches
 	for isFirst := true; err == nil && m.handlerErr == nil; {
 		var next event
 		hasEvent := false
@@ -137,7 +138,7 @@ func (m *membership) accept(ctx context.Context, next event, waiting *backlog) e
 		l := m.leases[event.Records.Lease.Epoch]
 		if records := m.records(ctx, l, next.records); len(records) > 0 {
 			end := position{sequenceNumber: records[len(records)-1].SequenceNumber}
-			waiting.add(l, work{records: records, end: end, readAt: next.readAt})
+			waiting.add(l, work{records: records, array: next.records, end: end, readAt: next.readAt})
 		}
 	case *pb.ConsumeResponse_Trimmed_:
 		gap := Gap{event.Trimmed.Lease.ShardId, event.Trimmed.Gap.LastSequenceNumber, event.Trimmed.Gap.LastArrival.AsTime()}

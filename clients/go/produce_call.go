@@ -20,6 +20,9 @@ import (
 )
 
 const (
+	// The limits of a message that joins several batches.
+	joinedRecords = 5000
+	joinedBytes   = 1 << 20
 	recordCredits = 10_000
 	byteCredits   = 4 << 20
 	// A short call reaches added nodes, and ends before a proxy finds it idle.
@@ -35,6 +38,8 @@ type produceCall struct {
 	retried, invalidKeys     map[uint64]*Error
 	spentRecords, spentBytes int
 	hasResponse, hasStored   bool
+	storedBytes              int
+	startedAt                time.Time
 	heardAt                  time.Time // The time of the last response, or else the call's start.
 }
 
@@ -59,17 +64,13 @@ func (c *produceCall) run(ctx context.Context, link *link, failures int) error {
 
 	c.mutex.Lock()
 	c.unsent = nil
-	// gRPC may still be writing their buffers, so those must not be reused.
-	for _, b := range c.pending {
-		b.isLent = b.isLent || !b.sentAt.IsZero()
-	}
 	// The server responds to an open message that it accepts, before it reads a batch.
 	mayHaveRead := c.hasResponse || link.isTemporary(err)
 	for b, r := range c.unsettled() {
-		if r.isInFlight && mayHaveRead {
+		if b.isInFlight(r) && mayHaveRead {
 			r.retrying().unknownSince = cmp.Or(r.retrying().unknownSince, b.sentAt)
 		}
-		r.isInFlight = false
+		r.isReturned = false
 		if err != nil && c.retried[r.number] == nil {
 			c.retried[r.number] = AsError(err)
 		}
@@ -83,6 +84,10 @@ func (c *produceCall) run(ctx context.Context, link *link, failures int) error {
 			r.retry.failingSince = time.Time{}
 		}
 	}
+	for _, b := range c.pending {
+		b.isLent = b.isLent || b.isSent
+		b.isSent = false
+	}
 	return err
 }
 
@@ -91,8 +96,9 @@ func (c *produceCall) exchange(ctx context.Context, conn *grpc.ClientConn) error
 	defer tasks.Wait()
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
-	c.heardAt = time.Now()
-	sendsUntil := c.heardAt.Add(sendingTime)
+	c.startedAt = time.Now()
+	c.heardAt = c.startedAt
+	sendsUntil := c.startedAt.Add(sendingTime)
 	sending, stopSending := context.WithDeadline(ctx, sendsUntil)
 	defer stopSending()
 	tasks.Go(func() { c.watch(ctx, sendsUntil, abort) })
@@ -101,10 +107,10 @@ func (c *produceCall) exchange(ctx context.Context, conn *grpc.ClientConn) error
 	if err != nil {
 		return orLate(ctx, err)
 	}
-	request := &pb.ProduceRequest{Step: &pb.ProduceRequest_Open{Open: proto.CloneOf(c.open)}}
+	var request proto.Message = &pb.ProduceRequest{Step: &pb.ProduceRequest_Open{Open: proto.CloneOf(c.open)}}
 	tasks.Go(func() {
 		// If Send fails, Recv returns the call's status.
-		for request != nil && stream.Send(request) == nil {
+		for request != nil && stream.SendMsg(request) == nil {
 			request = c.nextBatch(sending)
 		}
 		stream.CloseSend()
@@ -149,9 +155,10 @@ func (c *produceCall) isLate(sendsUntil time.Time) bool {
 	oldest := sendsUntil
 	size := 0
 	for b, r := range c.unsettled() {
-		if r.isInFlight && !b.sentAt.After(oldest) {
+		if b.isInFlight(r) {
 			oldest = b.sentAt
-			size += int(r.size)
+			size = b.size
+			break
 		}
 	}
 	if c.hasResponse && oldest.After(since) {
@@ -167,7 +174,7 @@ func (c *produceCall) maySend() bool {
 }
 
 // nextBatch returns nil once the call is to send no more.
-func (c *produceCall) nextBatch(ctx context.Context) *pb.ProduceRequest {
+func (c *produceCall) nextBatch(ctx context.Context) proto.Message {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
 	c.wait(ctx, func() bool { return c.maySend() || (len(c.unsent) == 0 && c.isClosed) })
@@ -181,20 +188,36 @@ func (c *produceCall) nextBatch(ctx context.Context) *pb.ProduceRequest {
 		return b.isFull() || len(c.unsent) > 1 || b.first() < c.urgentBelow || (b.first() < c.awaitedBelow && c.inFlight == 0)
 	})
 	// The batch may have outgrown the credits.
-	if !c.wait(ctx, c.maySend) || ctx.Err() != nil || slices.ContainsFunc(b.results, (*Result).isTooLateToResend) {
+	if !c.wait(ctx, c.maySend) || ctx.Err() != nil || b.isTooLateToResend() {
 		return nil
 	}
 
-	c.unsent[0] = nil
-	c.unsent = c.unsent[1:]
-	b.sentAt = time.Now()
-	for _, r := range b.results {
-		r.isInFlight = true
+	return requestFor(c.takeBatches(), c.settledBelow())
+}
+
+// takeBatches joins as many as the call has so far stored in a quarter of a second. On a fast link, that saves both
+// sides much of their work for each message.
+func (c *produceCall) takeBatches() (taken []*batch) {
+	now := time.Now()
+	spareBytes := min(int(float64(c.storedBytes)/(now.Sub(c.startedAt).Seconds()+1)/4), joinedBytes)
+	spareRecords := joinedRecords
+	for c.maySend() {
+		b := c.unsent[0]
+		spareBytes -= b.size
+		spareRecords -= len(b.results)
+		if len(taken) > 0 && (spareBytes < 0 || spareRecords < 0 || !b.continues(taken[len(taken)-1]) || b.isTooLateToResend()) {
+			break
+		}
+		taken = append(taken, b)
+		c.unsent[0] = nil
+		c.unsent = c.unsent[1:]
+		b.sentAt = now
+		b.isSent = true
+		c.inFlight += len(b.results)
+		c.spentRecords += len(b.results)
+		c.spentBytes += b.size
 	}
-	c.inFlight += len(b.results)
-	c.spentRecords += len(b.results)
-	c.spentBytes += b.size
-	return b.request(c.settledBelow())
+	return taken
 }
 
 // land ends the flight of a record. It tries the batch of the previous result first.
@@ -202,10 +225,8 @@ func (c *produceCall) land(number uint64) (*batch, *Result) {
 	if c.landed == nil || number < c.landed.first() || number > c.landed.last() {
 		c.landed = c.pending[sort.Search(len(c.pending), func(index int) bool { return c.pending[index].last() >= number })]
 	}
-	r := c.landed.find(number)
-	r.isInFlight = false
 	c.inFlight--
-	return c.landed, r
+	return c.landed, c.landed.find(number)
 }
 
 func (c *produceCall) receive(response *pb.ProduceResponse) {
@@ -221,16 +242,18 @@ func (c *produceCall) receive(response *pb.ProduceResponse) {
 
 	for _, stored := range response.StoredRanges {
 		for index, number := range stored.Numbers {
-			_, r := c.land(number)
+			b, r := c.land(number)
+			c.storedBytes += int(r.size)
 			r.stored = stored
 			r.index = uint32(index)
-			c.settle(r, nil)
+			c.settle(b, r, nil)
 		}
 		stored.Numbers = nil
 		c.hasStored = true
 	}
 	for _, failed := range response.Failed {
 		b, r := c.land(failed.Number)
+		r.isReturned = true
 		// Each record behind an invalid key would otherwise need a call of its own to fail.
 		err := cmp.Or(c.invalidKeys[failed.GetBlockedBy()], &Error{Code: failed.Error.Code, Message: failed.Error.Message})
 		if strings.HasSuffix(failed.Error.Field, "partition_key") {
@@ -243,7 +266,7 @@ func (c *produceCall) receive(response *pb.ProduceResponse) {
 		case err.Code == "ServiceUnavailable" || isThrottled(err):
 			c.retried[failed.Number] = err
 		case err.Code != "BlockedByEarlierFailure":
-			c.settle(r, err)
+			c.settle(b, r, err)
 		case c.retried[failed.GetBlockedBy()] != nil:
 			c.retried[failed.Number] = c.retried[failed.GetBlockedBy()]
 		}

@@ -53,14 +53,15 @@ type Result struct {
 	isTaken  atomic.Bool // Whether Wait or a flush has returned its failure.
 
 	// The producer's mutex guards the rest, until the record is settled.
-	isInFlight, isSettled bool
-	index                 uint32 // Its place in stored.
-	stored                *pb.ProduceStoredRange
-	err                   error
-	done                  chan struct{} // Created by the first Wait that blocks.
-	retry                 *retry
-	caller                context.Context // That of its Put, until it is settled.
-	call                  *handlerCall    // The call of a worker's handler that has put it.
+	isSettled  bool
+	isReturned bool   // Whether the current call has failed it, so that the next one sends it again.
+	index      uint32 // Its place in stored.
+	stored     *pb.ProduceStoredRange
+	err        error
+	done       chan struct{} // Created by the first Wait that blocks.
+	retry      *retry
+	caller     context.Context // That of its Put, until it is settled.
+	call       *handlerCall    // The call of a worker's handler that has put it.
 }
 
 // retry is the state of a record that a call has left without a result.
@@ -229,6 +230,12 @@ func (p *Producer) batchFor(r *Result) *batch {
 		return p.unsent[count-1]
 	}
 	b := newBatch()
+	if len(p.unsent) > 0 {
+		// Behind a full batch, it will probably fill too. Growing in steps would allocate five times as much.
+		before := p.unsent[len(p.unsent)-1]
+		b.results = slices.Grow(b.results, len(before.results))
+		b.packed = slices.Grow(b.packed, min(len(before.packed), batchBytes))
+	}
 	p.pending = append(p.pending, b)
 	// The first starts a linger, and the second ends it.
 	if p.unsent = append(p.unsent, b); len(p.unsent) <= 2 {
@@ -371,7 +378,7 @@ func (p *Producer) run(ctx context.Context) {
 		for b, r := range p.unsettled() {
 			if r.isTooLateToResend() || (r.retry != nil && exceeds(r.retry.failingSince, p.options.RetryTimeout)) {
 				message := fmt.Sprintf("not acknowledged after %.0f s: %v", age(b.putAt).Seconds(), r.retry.cause)
-				p.settle(r, &Error{Code: "TimedOut", Message: message})
+				p.settle(b, r, &Error{Code: "TimedOut", Message: message})
 			}
 		}
 		p.dropFinished()
@@ -383,7 +390,7 @@ func (p *Producer) run(ctx context.Context) {
 func (p *Producer) unsettled() iter.Seq2[*batch, *Result] {
 	return func(yield func(*batch, *Result) bool) {
 		for _, b := range p.pending {
-			for _, r := range b.results[b.settled:] {
+			for _, r := range b.results {
 				if !r.isSettled && !yield(b, r) {
 					return
 				}
@@ -400,14 +407,14 @@ func (p *Producer) settledBelow() uint64 {
 }
 
 func (p *Producer) failPending(failure *Error) {
-	for _, r := range p.unsettled() {
-		p.settle(r, failure)
+	for b, r := range p.unsettled() {
+		p.settle(b, r, failure)
 	}
 	p.dropFinished()
 }
 
 // settle must be followed by dropFinished, once for any number of records.
-func (p *Producer) settle(r *Result, failure *Error) {
+func (p *Producer) settle(b *batch, r *Result, failure *Error) {
 	if failure != nil {
 		r.err = &Error{failure.Code, failure.Message, failure.Status, r.retry != nil && !r.retry.unknownSince.IsZero()}
 		p.flushes.record(r.number, r)
@@ -417,6 +424,7 @@ func (p *Producer) settle(r *Result, failure *Error) {
 		r.call.settle(r, p)
 	}
 	p.bytes -= int(r.size) + recordOverheadBytes
+	b.unsettled--
 	r.caller = nil
 	r.isSettled = true
 	if r.done != nil {
@@ -426,14 +434,10 @@ func (p *Producer) settle(r *Result, failure *Error) {
 
 func (p *Producer) dropFinished() {
 	p.pending = slices.DeleteFunc(p.pending, func(b *batch) bool {
-		for b.settled < len(b.results) && b.results[b.settled].isSettled {
-			b.settled++
+		if b.unsettled == 0 {
+			b.recycle()
 		}
-		if b.settled < len(b.results) {
-			return false
-		}
-		b.recycle()
-		return true
+		return b.unsettled == 0
 	})
 	p.changed.Broadcast()
 }

@@ -8,10 +8,12 @@ const (
 	limbs      = 8
 )
 
+type step [4]uint64
+
 // What a record's counter and its arrival second add to its sequence number, lowest limb first: 2^80 and 2^36.
 var (
-	counterStep = []uint64{74706176, 96146291, 20892581, 1}
-	secondStep  = []uint64{19476736, 687}
+	counterStep = step{74706176, 96146291, 20892581, 1}
+	secondStep  = step{19476736, 687}
 )
 
 // decimal calculates sequence numbers. With math/big, their digits would cost more than all other work for a record.
@@ -33,21 +35,25 @@ func parseDecimal(text string) (d decimal) {
 	return d
 }
 
-// add rewrites only the digits that change.
-func (d *decimal) add(step []uint64, times uint64) {
+func (d *decimal) add(step step, times uint64) {
 	for shift := 0; times > 0; shift, times = shift+1, times/limbBase {
 		factor := times % limbBase
 		var carry uint64
-		for at := shift; at < limbs && (at-shift < len(step) || carry > 0); at++ {
-			sum := d.limbs[at] + carry
-			if at-shift < len(step) {
-				sum += step[at-shift] * factor
-			}
-			carry = sum / limbBase
-			d.limbs[at] = sum - carry*limbBase
-			binary.LittleEndian.PutUint64(d.digits[(limbs-1-at)*limbDigits:], eightDigits(d.limbs[at]))
+		for index, limb := range step {
+			carry = d.addAt(shift+index, limb*factor+carry)
+		}
+		for at := shift + len(step); carry > 0 && at < limbs; at++ {
+			carry = d.addAt(at, carry)
 		}
 	}
+}
+
+// addAt changes one limb and its digits, and returns the carry.
+func (d *decimal) addAt(at int, amount uint64) uint64 {
+	sum := d.limbs[at] + amount
+	d.limbs[at] = sum % limbBase
+	binary.LittleEndian.PutUint64(d.digits[(limbs-1-at)*limbDigits:], eightDigits(sum%limbBase))
+	return sum / limbBase
 }
 
 // text is valid until the next add.
@@ -62,11 +68,14 @@ func (d *decimal) text() []byte {
 	return d.digits[start:]
 }
 
-// eightDigits halves the number three times, and divides all parts with one multiplication each time.
+// eightDigits returns them in the order of little-endian bytes.
 func eightDigits(limb uint64) uint64 {
-	fours := limb/10_000 | limb%10_000<<32
-	high := fours * 10486 >> 20 & 0x0000007f_0000007f
-	twos := high | (fours-high*100)<<16
-	high = twos * 103 >> 10 & 0x000f_000f_000f_000f
-	return high | (twos-high*10)<<8 | 0x30303030_30303030
+	return uint64(fourDigits[limb/10_000]) | uint64(fourDigits[limb%10_000])<<32
 }
+
+var fourDigits = func() (table [10_000]uint32) {
+	for number := range uint32(len(table)) {
+		table[number] = number/1000 | number/100%10<<8 | number/10%10<<16 | number%10<<24 | 0x30303030
+	}
+	return table
+}()
