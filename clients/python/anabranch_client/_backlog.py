@@ -1,8 +1,8 @@
 """The received records that the handler has not got yet. It joins them into batches, and chooses the next shard."""
 
 import math
-import operator
 from collections import deque
+from collections.abc import Callable
 from typing import NamedTuple
 
 from ._lease import Lease, Position
@@ -11,19 +11,26 @@ from ._records import Gap, Record
 _RECORD_OVERHEAD_BYTES = 400
 _BYTES_MAX = 8 << 20
 _WAITING_BYTES_MAX = 64 << 20
-DATA = operator.attrgetter("data")
 
 
 class Delivery(NamedTuple):
-    """Without content, the shard has ended, and the handler has had all its records."""
+    """Without content, the shard has ended, and the handler has had all its records. A list can be empty."""
 
     lease: Lease
     content: list[Record] | Gap | None
     end: Position
 
 
+class Encoded(NamedTuple):
+    """Records that are decoded just before their delivery, so that the handler finds them in the CPU's cache."""
+
+    decode: Callable[[], tuple[list[Record], Position]]
+    records: int
+    size: int
+
+
 class _Event(NamedTuple):
-    content: list[Record] | Gap | None
+    content: list[Record] | Encoded | Gap | None
     end: Position
     size: int
     read_at: float
@@ -41,7 +48,7 @@ class _Shard:
 
 
 def _size(records: list[Record]) -> int:
-    return sum(map(len, map(DATA, records))) + len(records) * _RECORD_OVERHEAD_BYTES
+    return sum([len(record.data) for record in records]) + len(records) * _RECORD_OVERHEAD_BYTES
 
 
 class Backlog:
@@ -57,9 +64,16 @@ class Backlog:
     def is_full(self) -> bool:
         return self._size > self._size_max
 
-    def add(self, lease: Lease, content: list[Record] | Gap | None, end: Position, read_at: float) -> None:
+    def add(self, lease: Lease, content: list[Record] | Encoded | Gap | None, end: Position, read_at: float) -> None:
+        if isinstance(content, Encoded) and self._max_wait:
+            # A batch that waits to be full must count the parts of its aggregates.
+            content, end = content.decode()
+            if not content:
+                return
         shard = self._shards.get(lease) or self._shards.setdefault(lease, _Shard(read_at))
-        if isinstance(content, list):
+        if isinstance(content, Encoded):
+            size = content.size + content.records * _RECORD_OVERHEAD_BYTES
+        elif isinstance(content, list):
             size = _size(content)
             shard.records += len(content)
         else:
@@ -90,12 +104,11 @@ class Backlog:
 
         shard = shards[lease]
         shard.queued_at = time
-        if isinstance(shard.events[0].content, list):
+        if isinstance(content := shard.events[0].content, list | Encoded):
             delivery = Delivery(lease, *self._join(shard, records_max))
         else:
-            event = shard.events.popleft()
             shard.breaks -= 1
-            delivery = Delivery(lease, event.content, event.end)
+            delivery = Delivery(lease, content, shard.events.popleft().end)
         if not shard.events:
             self.drop(lease)
         if not shards:
@@ -109,13 +122,16 @@ class Backlog:
     def _join(self, shard: _Shard, records_max: int) -> tuple[list[Record], Position]:
         batch: list[Record] = []
         events = shard.events
-        while events and len(batch) < records_max and isinstance(records := events[0].content, list):
+        while events and len(batch) < records_max and isinstance(records := events[0].content, list | Encoded):
             _, end, size, read_at = events.popleft()
+            if isinstance(records, Encoded):
+                records, end = records.decode()
+                shard.records += len(records)
             count = records_max - len(batch)
             if count < len(records):
                 rest = records[count:]
+                rest_size = size * len(rest) // len(records)
                 records = records[:count]
-                rest_size = size - _size(records)
                 events.appendleft(_Event(rest, end, rest_size, read_at))
                 end = (records[-1].sequence_number, records[-1].sub_sequence_number)
                 size -= rest_size

@@ -18,8 +18,8 @@ BATCH_BYTES = 128 << 10
 # About the memory of a record without its data, once a thread waits for its result.
 RECORD_OVERHEAD_BYTES = 2000
 
-# A stored record's shard and sequence number, or its final error.
-Outcome = tuple[str, int] | Error
+# A record's final error, or its stored range: the shard, the first sequence number, and the numbers of its records.
+Outcome = tuple[str, str, list[int]] | Error
 
 
 @dataclass(slots=True)
@@ -39,8 +39,9 @@ class Batch:
         # The key, the data and the caller of each record in turn. A flat list gives the garbage collector no work.
         self.fields: list[Any] = []
         self.hash_keys: dict[int, str] = {}
-        # The bytes of its keys and data, and its share of the buffer.
-        self.size = self.charge = 0
+        # The bytes of its keys and data.
+        self.size = 0
+        self._freed_records = 0
         self.is_open = True
         self.is_awaited = False
         self.put_at = self.sent_at = now()
@@ -86,7 +87,8 @@ class Batch:
             self.hash_keys = {}
             self.retries = {}
             self.watchers = {}
-        self.size = sum(sum(map(len, fields)) for fields in self.keys_and_datas())
-        freed = self.charge - self.size - count * RECORD_OVERHEAD_BYTES
-        self.charge -= freed
+        size = sum(sum(map(len, fields)) for fields in self.keys_and_datas())
+        freed = self.size - size + (len(self.outcomes) - self._freed_records) * RECORD_OVERHEAD_BYTES
+        self.size = size
+        self._freed_records = len(self.outcomes)
         return freed

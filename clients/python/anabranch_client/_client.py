@@ -14,11 +14,12 @@ from ._credentials import Credentials, basic, from_environment, signed, variable
 from ._errors import Error
 from ._timers import PATIENT_SECONDS
 
+_MESSAGE_BYTES_MAX = 16 << 20
 _OPTIONS = [
     # A connection for each channel. In a proxy, checkpoints would otherwise wait behind records.
     ("grpc.use_local_subchannel_pool", 1),
     # A record can have 10 MiB, which is more than gRPC's default limit.
-    ("grpc.max_receive_message_length", 16 << 20),
+    ("grpc.max_receive_message_length", _MESSAGE_BYTES_MAX),
     # Without keepalive, a call to a frozen node never ends.
     ("grpc.keepalive_time_ms", 10_000),
     ("grpc.keepalive_timeout_ms", 5_000),
@@ -42,6 +43,9 @@ def claim_process() -> None:
     if not _grpc_process:
         _grpc_process = os.getpid()
         _gevent.switch_grpc()
+        # Once glibc has freed a block of this size, it keeps the memory of smaller ones. It would otherwise return the
+        # pages of each message to the kernel, and fault them in again for the next. These pages are never touched.
+        bytes(_MESSAGE_BYTES_MAX)
     if is_forked():
         raise RuntimeError(
             "this process is a fork of one that has used anabranch_client, which gRPC does not support: "

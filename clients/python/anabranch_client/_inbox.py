@@ -9,7 +9,7 @@ import grpc
 
 from ._clock import now
 from ._errors import Error
-from ._packed import READ_METADATA, Chunk, expand
+from ._packed import READ_METADATA, Packed, decode
 from .v1 import consumer_groups_pb2 as pb
 
 # The inbox's thread then replaces one of gRPC's, so an event passes no more threads than without an inbox.
@@ -20,7 +20,7 @@ _EVENT_OVERHEAD_BYTES = 150
 
 class Event(NamedTuple):
     response: pb.ConsumeResponse
-    chunks: list[Chunk]
+    packed: Packed | None
     # With the chunks expanded.
     size: int
     read_at: float
@@ -101,7 +101,6 @@ class Inbox:
 
 
 def _decode(encoded: bytes, read_at: float) -> Event:
-    response = pb.ConsumeResponse.FromString(encoded)
-    chunks = expand(response.records.packed)
-    size = sum([len(chunk.body) for chunk in chunks]) or len(encoded)
-    return Event(response, chunks, size + _EVENT_OVERHEAD_BYTES, read_at)
+    response, packed = decode(encoded)
+    size = sum([end - start for _, _, _, _, start, end in packed.chunks]) if packed else 0
+    return Event(response, packed, max(size, len(encoded)) + _EVENT_OVERHEAD_BYTES, read_at)

@@ -10,7 +10,6 @@ from ._errors import Error, log
 from ._handler_puts import Call, hurry
 from ._records import Record
 from .v1 import consumer_groups_pb2 as pb
-from .v1.consumer_groups_pb2_grpc import ConsumerGroupsStub
 
 Position = tuple[str, int | None]
 
@@ -110,7 +109,9 @@ class Lease:
             sent_at = now()
             try:
                 with link.attempt() as channel:
-                    response = ConsumerGroupsStub(channel).Checkpoint(request, timeout=link.timeout)
+                    # A stub would prepare all its methods each time.
+                    checkpoint = channel.unary_unary("/anabranch.v1.ConsumerGroups/Checkpoint")
+                    response = pb.CheckpointResponse.FromString(checkpoint(request.SerializeToString(), link.timeout))
             except Error as error:
                 if error.status != "ABORTED":
                     raise

@@ -1,7 +1,7 @@
 """Keeps a worker in its group, and turns the events of its Consume calls into work for the handler."""
 
 import contextlib
-import itertools
+import functools
 import math
 from collections.abc import Generator, Iterator
 from datetime import UTC, datetime
@@ -9,16 +9,16 @@ from datetime import UTC, datetime
 import grpc
 
 from ._aggregates import MAGIC, unpack
-from ._backlog import DATA, Backlog, Delivery
+from ._backlog import Backlog, Delivery, Encoded
 from ._batch_size import BatchSize
 from ._client import Client
 from ._clock import now, pause
 from ._errors import Error, log
 from ._inbox import CHANNEL_OPTION, Event, Inbox
 from ._keeper import Keeper
-from ._lease import Lease
+from ._lease import Lease, Position
 from ._link import Link
-from ._packed import records_of
+from ._packed import Packed, records_of
 from ._read_watch import ReadWatch
 from ._records import Gap, Record
 from .v1 import common_pb2, streams_pb2
@@ -124,19 +124,19 @@ class Membership:
             elif delivery := backlog.take(size.records, now()):
                 if delivery.content is None:
                     self._release(delivery.lease, pb.RELEASE_FINISH)
-                else:
+                elif delivery.content:
                     yield delivery
                 if delivery.lease.has_ended or delivery.lease.release:
                     backlog.drop(delivery.lease)
 
     def _accept(self, received: Event, backlog: Backlog) -> None:
-        event, chunks, _, read_at = received
+        event, packed, size, read_at = received
         leases = self.keeper.leases
         match event.WhichOneof("event"):
             case "records" if not (lease := leases[event.records.lease.epoch]).has_ended and not lease.release:
-                stored = records_of(chunks, lease.id.shard_id, lease.id.epoch) or _plain(event.records)
-                if records := self._parts(lease, stored) if self._unpacks else stored:
-                    backlog.add(lease, records, (stored[-1].sequence_number, None), read_at)
+                count = sum([chunk[2] for chunk in packed.chunks]) if packed else len(event.records.records)
+                decode = functools.partial(self._decode, lease, event.records, packed)
+                backlog.add(lease, Encoded(decode, count, size), ("", None), read_at)
             case "heartbeat":
                 self.keeper.heartbeat(event.heartbeat)
             case "granted":
@@ -175,17 +175,29 @@ class Membership:
             return []
         return [Gap(gap.shard_id, gap.end.ToDatetime(UTC), None) for gap in group.gaps]
 
+    def _decode(
+        self, lease: Lease, event: pb.ConsumeResponse.Records, packed: Packed | None
+    ) -> tuple[list[Record], Position]:
+        if packed:
+            stored, has_aggregate = records_of(packed, lease.id.shard_id, lease.id.epoch)
+        else:
+            stored = _plain(event)
+            has_aggregate = any(record.data.startswith(MAGIC) for record in stored)
+        # A lease that resumes inside a record gets that record first.
+        has_parts = self._unpacks and (has_aggregate or stored[0].sequence_number == lease.start.sequence_number)
+        return self._parts(lease, stored) if has_parts else stored, (stored[-1].sequence_number, None)
+
     def _parts(self, lease: Lease, stored: list[Record]) -> list[Record]:
-        """Replaces the aggregates with their parts. A lease that resumes inside a record gets that record first."""
         resumed = lease.start.sequence_number
-        is_resuming = stored and stored[0].sequence_number == resumed
-        if not is_resuming and not any(map(bytes.startswith, map(DATA, stored), itertools.repeat(MAGIC))):
-            return stored
+        shard_id = lease.id.shard_id
+        epoch = lease.id.epoch
         records = []
         for record in stored:
-            _, data, shard_id, number, _, arrival, epoch = record
+            data = record.data
+            number = record.sequence_number
             parts = unpack(data, shard_id, number, self._list_shards) if data.startswith(MAGIC) else None
             if parts is not None:
+                arrival = record.arrival
                 for index, key, part in parts:
                     if number != resumed or index > lease.start.sub_sequence_number:
                         records.append(Record(key, part, shard_id, number, index, arrival, epoch))
@@ -228,6 +240,7 @@ def _plain(event: pb.ConsumeResponse.Records) -> list[Record]:
         if (seconds := time.seconds + time.nanos / 1e9) != arrival_seconds:
             arrival_seconds = seconds
             arrival = datetime.fromtimestamp(seconds, UTC)
-        fields = (record.partition_key, record.data, shard_id, record.sequence_number, None, arrival, epoch)
-        records.append(tuple.__new__(Record, fields))
+        records.append(
+            Record(record.partition_key, record.data, shard_id, record.sequence_number, None, arrival, epoch)
+        )
     return records

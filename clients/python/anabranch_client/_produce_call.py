@@ -10,18 +10,22 @@ from collections.abc import Iterable, Iterator
 import grpc
 
 from . import _gevent
-from ._batch import BATCH_BYTES, BATCH_RECORDS, Batch, Retry
+from ._batch import BATCH_BYTES, Batch, Retry
 from ._clock import now
 from ._errors import Error
 from ._link import Link
 from ._outbox import RESEND_SECONDS_MAX, Outbox
-from ._packed import SEQUENCE_STEP, pack
+from ._packed import pack
 from ._timers import BYTES_PER_SECOND_MIN, LATE_SECONDS, PATIENT_SECONDS, Patience
 from .v1 import records_pb2 as pb
 from .v1.records_pb2_grpc import RecordsStub
 
 # How long the server retries a record. After a failure, the other shards wait for up to this time.
 RECORD_SECONDS = 5
+# On a fast link, a request joins the waiting batches that the link has carried in this time.
+_REQUEST_SECONDS = 0.1
+_REQUEST_BYTES_MAX = 1 << 20
+_REQUEST_RECORDS_MAX = 4000
 _FIRST_CREDITS = pb.ProduceCredits(records=10_000, bytes=4 << 20)
 # A short call reaches added nodes, and ends before a proxy finds it idle.
 _SENDING_SECONDS = 15
@@ -35,6 +39,8 @@ class ProduceCall:
         self._outbox = outbox
         self._opening = opening
         self._linger = linger
+        self._started_at = now()
+        self._confirmed_bytes = 0
         self._sends_until = now() + _SENDING_SECONDS
         self._patience = patience
         self._heard_at = now()
@@ -97,7 +103,9 @@ class ProduceCall:
             since = self._heard_at
             if self._has_response:
                 since = max(since, sent[0].sent_at if sent else self._sends_until)
-        transfer = sum(batch.size for batch in sent if batch.request == sent[0].request) / BYTES_PER_SECOND_MIN
+        sizes = [batch.size for batch in sent if batch.request == sent[0].request]
+        # Batches that were joined for a fast link get no more time, or a stall would stay hidden for longer.
+        transfer = min(sum(sizes), max([BATCH_BYTES, *sizes])) / BYTES_PER_SECOND_MIN
         is_late = now() - since > RECORD_SECONDS + LATE_SECONDS + transfer
         return is_late and not self._patience.excuses(since, PATIENT_SECONDS + transfer)
 
@@ -131,15 +139,17 @@ class ProduceCall:
         return count <= self._record_credits and min(size, _FIRST_CREDITS.bytes) <= self._byte_credits
 
     def _take_request(self) -> pb.ProduceRequest | None:
-        """Joins small batches, such as those that a resend leaves."""
+        """Joins batches, because gRPC has a high cost for each message."""
         unsent = self._outbox.unsent
         batches: list[Batch] = []
         count = size = 0
         sent_at = now()
+        rate = self._confirmed_bytes / max(sent_at - self._started_at, _REQUEST_SECONDS)
+        size_max = min(max(rate * _REQUEST_SECONDS, BATCH_BYTES), _REQUEST_BYTES_MAX)
         while unsent:
             batch = unsent[0]
             joined = (count + batch.count_missing(), size + batch.size)
-            if batches and (batch.is_open or joined[0] > BATCH_RECORDS or joined[1] > BATCH_BYTES):
+            if batches and (batch.is_open or joined[0] > _REQUEST_RECORDS_MAX or joined[1] > size_max):
                 break
             is_too_old = any(sent_at - retry.unknown_since > RESEND_SECONDS_MAX for retry in batch.retries.values())
             if is_too_old or not self._may_send(*joined):
@@ -173,6 +183,7 @@ class ProduceCall:
             else:
                 self._record_credits += response.credits.records
                 self._byte_credits += response.credits.bytes
+                self._confirmed_bytes += response.credits.bytes
 
             self._note_stored(response.stored_ranges)
             for failed in response.failed:
@@ -186,15 +197,14 @@ class ProduceCall:
     def _note_stored(self, ranges: Iterable[pb.ProduceStoredRange]) -> None:
         first = end = 0
         for stored in ranges:
-            shard_id = stored.shard_id
-            sequence_number = int(stored.first_sequence_number)
-            for number in stored.numbers[:]:
+            numbers = stored.numbers[:]
+            outcome = (stored.shard_id, stored.first_sequence_number, numbers)
+            for number in numbers:
                 if not first <= number < end:
                     self._has_stored = True
                     self._outbox.touched.add(batch := self._batch_of(number))
                     first, end, outcomes, watchers = batch.first, batch.end, batch.outcomes, batch.watchers
-                outcomes[number] = (shard_id, sequence_number)
-                sequence_number += SEQUENCE_STEP
+                outcomes[number] = outcome
                 if number in watchers:
                     self._outbox.ready.append(watchers[number])
 
@@ -248,7 +258,7 @@ def _encode(batches: list[Batch], settled_below: int) -> pb.ProduceRequest:
     has_gaps = batches[-1].end - batches[0].first > sum(batch.count_missing() for batch in batches)
     if not has_gaps and not any(batch.hash_keys for batch in batches):
         message.first_number = batches[0].first
-        message.packed_records = b"".join([pack(*batch.keys_and_datas()) for batch in batches])
+        message.packed_records = pack(batch.keys_and_datas() for batch in batches)
         return request
     for batch in batches:
         for number in batch.missing():

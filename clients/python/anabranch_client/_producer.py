@@ -58,11 +58,14 @@ class Producer:
         self._buffer_bytes = buffer_bytes
         self._retry_timeout = retry_timeout
         self._thread: threading.Thread | None = None
+        # A plain attribute is faster than the property.
+        self._used_outbox: Outbox | None = None
 
     @cached_property
     def _outbox(self) -> Outbox:
         """Created at the first use, because gunicorn's `--preload` gives locks to gevent only after the import."""
         outbox: Outbox = vars(self).setdefault("_outbox", Outbox(self._stream))
+        self._used_outbox = outbox
         return outbox
 
     def put(
@@ -91,7 +94,7 @@ class Producer:
         if size > _RECORD_BYTES_MAX:
             raise ValueError(f"the record has {size} bytes, and no stream accepts more than {_RECORD_BYTES_MAX}")
         hash_key = None if explicit_hash_key is None else str(explicit_hash_key)
-        outbox = self._outbox
+        outbox = self._used_outbox or self._outbox
         try:
             caller = outbox.flushes.local.caller
         except AttributeError:
@@ -106,8 +109,7 @@ class Producer:
             if hash_key is not None:
                 batch.hash_keys[number] = hash_key
             batch.size += size
-            batch.charge += (charge := size + RECORD_OVERHEAD_BYTES)
-            outbox.bytes += charge
+            outbox.bytes += size + RECORD_OVERHEAD_BYTES
             batch.end = number + 1
 
             if batch.size >= BATCH_BYTES or batch.end - batch.first >= BATCH_RECORDS:

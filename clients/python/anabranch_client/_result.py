@@ -2,12 +2,14 @@
 
 import logging
 import threading
+from bisect import bisect
 from collections.abc import Callable
 from concurrent.futures import Future
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ._batch import Batch, Outcome
 from ._errors import Error
+from ._records import SEQUENCE_STEP
 
 if TYPE_CHECKING:
     from ._handler_puts import Call
@@ -58,10 +60,14 @@ class Result(Future[Stored]):
 
     def result(self, timeout: float | None = None) -> Stored:
         outcome = self._batch.outcomes.get(self._number) or self._wait(timeout)
-        if isinstance(outcome, tuple):
-            return _new_tuple(Stored, (outcome[0], f"{outcome[1]}"))
-        self.exception()
-        raise outcome
+        if not isinstance(outcome, tuple):
+            self.exception()
+            raise outcome
+        shard_id, first, numbers = outcome
+        # The numbers ascend, unless the server has retried a record.
+        if numbers[index := bisect(numbers, self._number) - 1] != self._number or index < 0:
+            index = numbers.index(self._number)
+        return _new_tuple(Stored, (shard_id, f"{int(first) + index * SEQUENCE_STEP}"))
 
     def exception(self, timeout: float | None = None) -> BaseException | None:
         outcome = self._batch.outcomes.get(self._number) or self._wait(timeout)

@@ -34,6 +34,7 @@ class Server:
 
     def __init__(self) -> None:
         self.choose: Callable[[str, bytes], str | None] = lambda _key, _data: None
+        self.order: Callable[[list[Any]], list[Any]] = list
         self.batches: queue.SimpleQueue[list[bytes]] = queue.SimpleQueue()
         self.may_respond = threading.Event()
         self.may_respond.set()
@@ -60,7 +61,7 @@ class Server:
 
     def _respond(self, entries: list[Any], blocked: dict[str, int], context: grpc.ServicerContext) -> Any:
         response = pb.ProduceResponse()
-        for number, key, data in entries:
+        for number, key, data in self.order(entries):
             if key in blocked:
                 response.failed.add(number=number, error={"code": "BlockedByEarlierFailure"}, blocked_by=blocked[key])
             elif (code := self.choose(key, data)) == "UNAVAILABLE":
@@ -152,6 +153,13 @@ def results_work_with_the_functions_for_futures(
     assert set(futures.as_completed([good, bad], 0)) == {good, bad}
     assert not (good.cancel() or good.cancelled() or good.running())
     assert "returned Stored" in repr(good) and "raised Error" in repr(bad)
+
+
+def a_result_follows_its_place_in_a_range_whose_numbers_do_not_ascend(server: Server) -> None:
+    server.order = lambda entries: random.Random(0).sample(entries, len(entries))
+    with library.Producer("orders", client=server.client, linger=3600) as producer:
+        results = {data: producer.put("key", data) for data in (b"%d" % number for number in range(50))}
+    assert {data: result.result(0) for data, result in results.items()} == dict(server.stored.values())
 
 
 def a_record_that_is_retried_holds_neither_the_results_nor_the_memory_of_its_batch(server: Server) -> None:

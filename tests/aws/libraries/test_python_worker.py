@@ -127,7 +127,7 @@ def the_read_ahead_counts_expanded_bytes(node, client, stream):
         wait_until(lambda: inbox.waiting_since == math.inf, "a full inbox")
         assert inbox.read_bytes < 2 * 900_000
         events = [inbox._events.get() for _ in range(inbox._events.qsize())]
-    assert sum(len(event.chunks) for event in events) == 3
+    assert sum(len(event.packed.chunks) for event in events if event.packed) == 3
 
 
 def a_batch_that_outlasts_its_lease_is_reported_and_returns_in_smaller_ones(node, client, stream, worker, caplog):
