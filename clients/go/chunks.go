@@ -110,8 +110,7 @@ func expand(lists [][]byte) (chunks []chunk, count int, err error) {
 			if version == compressedChunk && len(c.records) >= compressionHeaderBytes && binary.BigEndian.Uint32(c.records) <= spareBytes {
 				size := binary.BigEndian.Uint32(c.records)
 				spareBytes -= size
-				// The decoder is faster if it may write 16 bytes too far.
-				c.records, err = expander().DecodeAll(c.records[compressionHeaderBytes:], make([]byte, 0, size+16))
+				c.records, err = expander().DecodeAll(c.records[compressionHeaderBytes:], make([]byte, 0, size))
 			} else if version != plainChunk {
 				err = errInvalidChunks
 			}
