@@ -3,6 +3,7 @@
 import math
 from collections import deque
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from ._lease import Lease, Position
@@ -21,7 +22,8 @@ class Delivery(NamedTuple):
     end: Position
 
 
-class Encoded(NamedTuple):
+@dataclass(slots=True)
+class Encoded:
     """Records that are decoded just before their delivery, so that the handler finds them in the CPU's cache."""
 
     decode: Callable[[], tuple[list[Record], Position]]
@@ -104,7 +106,7 @@ class Backlog:
 
         shard = shards[lease]
         shard.queued_at = time
-        if isinstance(content := shard.events[0].content, list | Encoded):
+        if isinstance(content := shard.events[0].content, (list, Encoded)):
             delivery = Delivery(lease, *self._join(shard, records_max))
         else:
             shard.breaks -= 1
@@ -122,7 +124,7 @@ class Backlog:
     def _join(self, shard: _Shard, records_max: int) -> tuple[list[Record], Position]:
         batch: list[Record] = []
         events = shard.events
-        while events and len(batch) < records_max and isinstance(records := events[0].content, list | Encoded):
+        while events and len(batch) < records_max and isinstance(records := events[0].content, (list, Encoded)):
             _, end, size, read_at = events.popleft()
             if isinstance(records, Encoded):
                 records, end = records.decode()

@@ -3,7 +3,7 @@
 import math
 import queue
 import threading
-from typing import NamedTuple
+from dataclasses import dataclass
 
 import grpc
 
@@ -18,7 +18,8 @@ _BYTES_MAX = 2 << 20
 _EVENT_OVERHEAD_BYTES = 150
 
 
-class Event(NamedTuple):
+@dataclass(slots=True)
+class Event:
     response: pb.ConsumeResponse
     packed: Packed | None
     # With the chunks expanded.
@@ -81,7 +82,10 @@ class Inbox:
             for encoded in self._call:
                 self.waiting_since = read_at = now()
                 self.read_bytes += len(encoded) + _EVENT_OVERHEAD_BYTES
-                event = _decode(encoded, read_at)
+                response, packed = decode(encoded)
+                event = Event(
+                    response, packed, (packed.size if packed else len(encoded)) + _EVENT_OVERHEAD_BYTES, read_at
+                )
                 self._queued_bytes += event.size
                 self._events.put(event)
                 while self._queued_bytes - self._taken_bytes > _BYTES_MAX and not self._is_closed:
@@ -98,9 +102,3 @@ class Inbox:
         finally:
             self.waiting_since = math.inf
             self._events.put(end)
-
-
-def _decode(encoded: bytes, read_at: float) -> Event:
-    response, packed = decode(encoded)
-    size = sum([end - start for _, _, _, _, start, end in packed.chunks]) if packed else 0
-    return Event(response, packed, max(size, len(encoded)) + _EVENT_OVERHEAD_BYTES, read_at)

@@ -29,6 +29,8 @@ class Lease:
     def __init__(self, granted: pb.ConsumeResponse.Granted) -> None:
         self.id = granted.lease
         self.start = granted.checkpoint
+        # A lease that starts inside a record gets that record first.
+        self.is_resuming = bool(self.start.sequence_number)
         # The grant confirms nothing, because it may have waited in a buffer.
         self.confirmed_at = -math.inf
         self.release = pb.RELEASE_UNSPECIFIED
@@ -58,12 +60,12 @@ class Lease:
     def exit(self, processed: Position, call: Call | None = None) -> None:
         """`call` has the puts that are not stored yet."""
         with self._state:
-            self._pass_returned()
-            self.returned = None
             if call:
+                self._pass_returned()
                 self._held.append(_Held(call, processed))
             else:
                 self._pass(processed)
+            self.returned = None
             self._is_in_handler = self._is_overrun = False
 
     def hurry_puts(self) -> bool:

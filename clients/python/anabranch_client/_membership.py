@@ -130,13 +130,15 @@ class Membership:
                     backlog.drop(delivery.lease)
 
     def _accept(self, received: Event, backlog: Backlog) -> None:
-        event, packed, size, read_at = received
+        event = received.response
+        read_at = received.read_at
         leases = self.keeper.leases
         match event.WhichOneof("event"):
             case "records" if not (lease := leases[event.records.lease.epoch]).has_ended and not lease.release:
-                count = sum([chunk[2] for chunk in packed.chunks]) if packed else len(event.records.records)
+                packed = received.packed
+                count = packed.records if packed else len(event.records.records)
                 decode = functools.partial(self._decode, lease, event.records, packed)
-                backlog.add(lease, Encoded(decode, count, size), ("", None), read_at)
+                backlog.add(lease, Encoded(decode, count, received.size), ("", None), read_at)
             case "heartbeat":
                 self.keeper.heartbeat(event.heartbeat)
             case "granted":
@@ -183,8 +185,8 @@ class Membership:
         else:
             stored = _plain(event)
             has_aggregate = any(record.data.startswith(MAGIC) for record in stored)
-        # A lease that resumes inside a record gets that record first.
-        has_parts = self._unpacks and (has_aggregate or stored[0].sequence_number == lease.start.sequence_number)
+        has_parts = self._unpacks and (has_aggregate or lease.is_resuming)
+        lease.is_resuming = False
         return self._parts(lease, stored) if has_parts else stored, (stored[-1].sequence_number, None)
 
     def _parts(self, lease: Lease, stored: list[Record]) -> list[Record]:

@@ -2,7 +2,8 @@
 
 import struct
 from collections.abc import Iterable, Iterator, Sequence
-from typing import NamedTuple
+from dataclasses import dataclass
+from itertools import islice, repeat
 
 from google.protobuf.message import DecodeError
 
@@ -30,14 +31,20 @@ _RECORDS_TAG = 0x1A
 _PACKED_TAG = 0x22
 _CHUNKS_TAG = 0x0A
 _BASE_TAG = 0x12
+# Up to this size, protobuf's two copies of the chunks cost less than finding them in Python.
+_COPIED_BYTES_MAX = 64 << 10
 
 # The first counter, the arrival time, the number of records, and bytes that have those records from a start to an end.
 Chunk = tuple[int, int, int, bytes, int, int]
 
 
-class Packed(NamedTuple):
+@dataclass(slots=True)
+class Packed:
     chunks: list[Chunk]
     base: int
+    records: int
+    # The bytes of the records, once expanded.
+    size: int
 
 
 def _varint(value: int) -> bytes:
@@ -65,19 +72,31 @@ def pack(batches: Iterable[tuple[Sequence[bytes], Sequence[bytes]]]) -> bytes:
 
 
 def decode(event: bytes) -> tuple[ConsumeResponse, Packed | None]:
-    """Leaves the plain chunks where they are, because protobuf would copy them twice. It expands the others."""
+    """Expands the compressed chunks, and leaves the records encoded."""
     try:
-        _, start, end = next(_fields(event, 0, len(event))) if event and event[0] == _RECORDS_TAG else (0, 0, 0)
-        field_start = start
-        for tag, packed_start, packed_end in _fields(event, start, end):
-            if tag == _PACKED_TAG:
-                response = ConsumeResponse()
-                response.records.ParseFromString(event[start:field_start] + event[packed_end:end])
-                return response, _packed(event, packed_start, packed_end)
-            field_start = packed_end
-        return ConsumeResponse.FromString(event), None
+        if len(event) > _COPIED_BYTES_MAX and event[0] == _RECORDS_TAG and (decoded := _decode_in_place(event)):
+            return decoded
+        response = ConsumeResponse.FromString(event)
+        packed = response.records.packed
+        if base := packed.sequence_number_base:
+            return response, _packed([(chunks, 0, len(chunks)) for chunks in packed.chunks], int(base))
+        return response, None
     except _DECODE_ERRORS as error:
         raise _invalid(error) from None
+
+
+def _decode_in_place(event: bytes) -> tuple[ConsumeResponse, Packed] | None:
+    _, start, end = next(_fields(event, 0, len(event)))
+    field_start = start
+    for tag, packed_start, packed_end in _fields(event, start, end):
+        if tag == _PACKED_TAG:
+            response = ConsumeResponse()
+            response.records.ParseFromString(event[start:field_start] + event[packed_end:end])
+            fields = list(_fields(event, packed_start, packed_end))
+            [base] = [int(event[start:end]) for tag, start, end in fields if tag == _BASE_TAG]
+            return response, _packed([(event, start, end) for tag, start, end in fields if tag == _CHUNKS_TAG], base)
+        field_start = packed_end
+    return None
 
 
 def _fields(message: bytes, end: int, message_end: int) -> Iterator[tuple[int, int, int]]:
@@ -94,50 +113,43 @@ def _fields(message: bytes, end: int, message_end: int) -> Iterator[tuple[int, i
         yield tag, start, end
 
 
-def _packed(event: bytes, start: int, end: int) -> Packed:
-    chunks: list[Chunk] = []
-    base = b""
-    for tag, field_start, field_end in _fields(event, start, end):
-        if tag == _CHUNKS_TAG:
-            chunks += _chunks(event, field_start, field_end)
-        elif tag == _BASE_TAG:
-            base = event[field_start:field_end]
+def _packed(lists: list[tuple[bytes, int, int]], base: int) -> Packed:
+    chunks = []
+    records = size = 0
+    for source, end, list_end in lists:
+        while end < list_end:
+            counter, arrival_ms, version, flags, count, length = _CHUNK_HEAD.unpack_from(source, end)
+            start = end + _CHUNK_HEAD.size
+            end = start + length
+            if version not in (_PLAIN, _COMPRESSED) or flags or not count or end > list_end:
+                raise ValueError(f"a chunk has {version=}, {flags=}, {count=} and {length=}")
+            if version == _PLAIN:
+                chunks.append((counter, arrival_ms, count, source, start, end))
+            else:
+                length = int.from_bytes(source[start : start + 4])
+                body = zstd.ZstdDecompressor().decompress(source[start + 8 : end], length)
+                if len(body) != length:
+                    raise ValueError(f"a chunk expands to {len(body)} bytes instead of {length}")
+                chunks.append((counter, arrival_ms, count, body, 0, length))
+            records += count
+            size += length
     if not chunks:
-        raise ValueError("the list is empty")
-    return Packed(chunks, int(base))
-
-
-def _chunks(event: bytes, end: int, list_end: int) -> Iterator[Chunk]:
-    while end < list_end:
-        counter, arrival_ms, version, flags, count, length = _CHUNK_HEAD.unpack_from(event, end)
-        start = end + _CHUNK_HEAD.size
-        end = start + length
-        if version not in (_PLAIN, _COMPRESSED) or flags or not count or end > list_end:
-            raise ValueError(f"a chunk has {version=}, {flags=}, {count=} and {length=}")
-        if version == _PLAIN:
-            yield counter, arrival_ms, count, event, start, end
-        else:
-            length = int.from_bytes(event[start : start + 4])
-            body = zstd.ZstdDecompressor().decompress(event[start + 8 : end], length)
-            if len(body) != length:
-                raise ValueError(f"a chunk expands to {len(body)} bytes instead of {length}")
-            yield counter, arrival_ms, count, body, 0, length
+        raise ValueError("it has no chunk")
+    return Packed(chunks, base, records, size)
 
 
 def records_of(packed: Packed, shard_id: str, epoch: int) -> tuple[list[Record], bool]:
     """Also returns whether one may be an aggregate. This loop is most of a fast worker's time."""
-    records = []
+    records = list(map(object.__new__, repeat(Record, packed.records)))
+    unfilled = iter(records)
     has_aggregate = False
     magic = MAGIC[0]
-    new = object.__new__
     try:
         for counter, arrival_ms, count, body, end, chunk_end in packed.chunks:
             shared = (shard_id, epoch, packed.base, counter, arrival_ms)
-            for index in range(count):
-                record = new(Record)
+            for index, record in enumerate(islice(unfilled, count)):
                 record._shared = shared
                 record._index = index
-                records.append(record)
 
                 size = body[end]
                 at = end + 1

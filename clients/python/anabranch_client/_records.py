@@ -11,7 +11,7 @@ SEQUENCE_STEP = 1 << 80
 class Record:
     """A stored record, or with `sub_sequence_number` a part of one. `epoch` is the fencing token of the lease.
 
-    It compares, unpacks and pickles like a named tuple. It is none, so that most fields cost nothing until read.
+    It compares, unpacks and pickles like a named tuple, but computes most of its fields only when they are read.
     """
 
     __slots__ = ("_index", "_shared", "data", "partition_key")

@@ -2,6 +2,7 @@
 
 import contextlib
 import copy
+import math
 import pickle
 import random
 import struct
@@ -22,6 +23,11 @@ OLD_PICKLE = (
 )
 # Each is next to a change of its varint's length.
 SIZES = [0, 1, 127, 128, 255, 256, 2047, 2048, 16_383, 16_384, 16_385, 70_000]
+
+
+@pytest.fixture(autouse=True, params=["copied", "in place"])
+def _way_of_decoding(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(packed, "_COPIED_BYTES_MAX", math.inf if request.param == "copied" else 0)
 
 
 def _sized(field: bytes) -> bytes:
@@ -87,7 +93,9 @@ def an_event_keeps_its_other_fields_and_may_have_unknown_ones() -> None:
     response.records.MergeFromString(unknown)
     response.records.packed.MergeFromString(unknown)
     assert _read(response.SerializeToString()) == records
-    assert packed.decode(_event(*chunks))[0] == pb.ConsumeResponse(records=REST)
+    rest, _ = packed.decode(_event(*chunks))
+    rest.records.ClearField("packed")
+    assert rest == pb.ConsumeResponse(records=REST)
 
     for other in (pb.ConsumeResponse(), pb.ConsumeResponse(revoked={"epoch": 9}), pb.ConsumeResponse(records=REST)):
         assert packed.decode(other.SerializeToString()) == (other, None)
