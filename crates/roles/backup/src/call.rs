@@ -85,7 +85,8 @@ pub(crate) enum Call {
     ReserveTier,
     /// The reply is a `BTreeSet<u128>`: the other clusters whose folders this one reads. It is empty for a drill.
     ListLenders,
-    /// As [`anabranch_cluster::BackupCall::ExportAges`], without the streams of a group that does not respond.
+    /// As [`anabranch_cluster::BackupCall::ExportAges`], without the streams of a group that does not respond. The
+    /// feature level follows, as a `u16`.
     ExportAges,
     /// As [`anabranch_cluster::BackupCall::PauseExpiry`]. `FinishRestore` ends the pause.
     PauseExpiry(StreamUid, Timestamp),

@@ -69,10 +69,10 @@ impl Merges {
         let newest = settled.segments.iter().filter_map(|segment| uploader_of(&segment.object.name)).max();
         let new = records.segments.iter().rev().take_while(|segment| uploader_of(&segment.object.name) > newest);
         let count = new.clone().count() as u64;
-        let bytes: u64 = new.clone().map(|segment| segment.object.bytes).sum();
+        let bytes: u64 = new.clone().map(|segment| segment.object.plain_bytes()).sum();
         // The new records of backup `id` add to its budget, so that the merges keep up with any traffic.
         let own = new.filter(|segment| uploader_of(&segment.object.name) == Some(id));
-        self.budget.set(self.budget.get() + own.map(|segment| i128::from(segment.object.bytes)).sum::<i128>());
+        self.budget.set(self.budget.get() + own.map(|segment| i128::from(segment.object.plain_bytes())).sum::<i128>());
 
         let is_final = bytes >= segment_bytes || self.forced.borrow().contains(&uid);
         let is_due = if is_final {

@@ -258,7 +258,8 @@ impl Upload<'_> {
     /// Uploads all objects of the backup, and returns its manifest.
     pub(crate) async fn all(&mut self, exports: &Exports<'_>) -> Result<Manifest, BackupError> {
         let Start { created, coordination, outdated_tables, accounts, .. } = self.start;
-        let ages = ages(exports.node).await?;
+        let (ages, level) = ages(exports.node).await?;
+        self.compresses = level >= anabranch_catalog::COMPRESSED_BACKUP_LEVEL;
         let images = self.all_streams().await?;
         for (uid, records) in &mut self.streams {
             // The time of an earlier backup only keeps the restored records longer.
@@ -301,7 +302,7 @@ impl Upload<'_> {
             generation: cluster.generation,
             tables: coordination.tables,
             consumer_groups: coordination.groups,
-            state: self.object(state.encode(origin, *created)).await?,
+            state: self.object(state.encode(origin, *created), false).await?,
             streams: std::mem::take(&mut self.streams),
             problems: Vec::new(),
         })

@@ -14,10 +14,10 @@ use std::time::Duration;
 
 const HOUR_SECONDS: u64 = 3_600;
 
-/// The time to which the records of each stream have aged. A node of version 0.7.0 reports none.
-pub(crate) async fn ages(node: &dyn Node) -> Result<BTreeMap<StreamUid, Timestamp>, BackupError> {
+/// The time to which the records of each stream have aged, and the feature level. A node of 0.7.0 reports neither.
+pub(crate) async fn ages(node: &dyn Node) -> Result<(BTreeMap<StreamUid, Timestamp>, u16), BackupError> {
     match node.query(Call::ExportAges, &[]).await {
-        Err(BackupError::UnknownCall(_)) => Ok(BTreeMap::new()),
+        Err(BackupError::UnknownCall(_)) => Ok((BTreeMap::new(), 0)),
         reply => Ok(reply?.0),
     }
 }

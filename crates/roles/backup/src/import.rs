@@ -93,7 +93,7 @@ impl Import<'_, '_> {
         // the downloads in progress. Memory is reserved in order, so later segments never hold what the next one needs.
         let (sender, mut fetched) = mpsc::channel(left.len());
         let reserved = futures::stream::iter(left)
-            .then(|segment| self.shared.held.take(segment.object.bytes).map(move |memory| (segment, memory)));
+            .then(|segment| self.shared.held.take(segment.object.plain_bytes()).map(move |memory| (segment, memory)));
         let reads = reserved.map(|(segment, memory)| self.read(segment).map(move |read| Ok((segment, read, memory))));
         let fetch = reads.buffered(SHARES).forward(sender).map(Ok::<_, BackupError>);
         let mut results = Vec::new();

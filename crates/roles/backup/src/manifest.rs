@@ -45,6 +45,16 @@ pub(crate) struct ObjectRef {
     /// Including its header.
     pub bytes: u64,
     pub checksum: u32,
+    /// The size of its body, if that is compressed. Stored after the ages, and only in format version 4.
+    #[serde(skip)]
+    pub expanded_bytes: Option<u32>,
+}
+
+impl ObjectRef {
+    /// The memory that its content takes.
+    pub fn plain_bytes(&self) -> u64 {
+        self.expanded_bytes.map_or(self.bytes, u64::from)
+    }
 }
 
 /// Everything but the records. Each backup has its own.

@@ -1,12 +1,13 @@
 //! Reads and writes the checksummed objects at one location.
 
-use crate::error::{BackupError, Fault, failed, survivable};
+use crate::error::{BackupError, Fault, failed, survivable, unreadable};
 use crate::manifest::{Claim, Manifest, ObjectRef, State, Streams, Summary, Unread, is_id};
 use crate::ownership::Owner;
 use crate::salvage::Origin;
 use anabranch_cluster::{pack, unpack};
+use anabranch_runtime::blocking;
 use anabranch_s3::{Clients, Location, LocationError, S3Options};
-use anabranch_types::{StreamUid, Timestamp};
+use anabranch_types::{StreamUid, Timestamp, expand_frames, write_frame};
 use bytes::Bytes;
 use futures::TryStreamExt;
 use futures::future::{LocalBoxFuture, try_join_all};
@@ -43,6 +44,8 @@ const VERSION: u8 = 1;
 const VERSION_WITH_GAPS: u8 = 2;
 /// The version of a manifest that refers to the tier.
 const VERSION_WITH_REFERENCES: u8 = 3;
+/// The version of a compressed segment, and of a manifest that has one.
+const VERSION_COMPRESSED: u8 = 4;
 /// The magic, the version and the checksum.
 const HEADER_BYTES: usize = 9;
 /// An object is read into memory. No backup writes one of nearly this size.
@@ -129,7 +132,7 @@ impl Repository {
             .await
     }
 
-    /// Writes a value that holds `streams`, and then their gaps, `problems`, references, histories and ages.
+    /// Writes a value that holds `streams`, and then their gaps, `problems`, references, histories, ages and expanded sizes.
     pub(crate) async fn write_with_gaps(
         &self,
         name: String,
@@ -144,26 +147,32 @@ impl Repository {
         let histories = streams.iter().filter_map(|(uid, records)| Some((uid, records.history.as_ref()?)));
         let histories: BTreeMap<_, _> = histories.collect();
         let ages: BTreeMap<_, _> = streams.iter().filter_map(|(uid, records)| Some((uid, records.aged_to?))).collect();
+        let objects = streams.values().flat_map(|records| &records.segments).map(|segment| &segment.object);
+        let sizes: Vec<_> = objects.map(|object| object.expanded_bytes).collect();
+        let is_compressed = sizes.iter().any(Option::is_some);
         // A restore can do without the histories and the ages, so they raise no version.
-        let version = if !references.is_empty() {
+        let version = if is_compressed {
+            VERSION_COMPRESSED
+        } else if !references.is_empty() {
             VERSION_WITH_REFERENCES
         } else if gaps.is_empty() && problems.is_empty() {
             VERSION
         } else {
             VERSION_WITH_GAPS
         };
-        let rest = pack(&(gaps, problems, references, histories, ages), &[]);
+        let sizes = if is_compressed { pack(&sizes, &[]) } else { Bytes::new() };
+        let rest = pack(&(gaps, problems, references, histories, ages), &sizes);
         self.write_as(version, name, pack(value, &rest)).await.map(drop)
     }
 
     /// Reads a value, and the parts that later versions append to it: gaps and problems, references to the tier,
-    /// histories and ages. Returns the problems, and adds the rest to the value's `streams`.
+    /// histories, ages and expanded sizes. Returns the problems, and adds the rest to the value's `streams`.
     async fn read_with_gaps<T: DeserializeOwned>(
         &self,
         name: &str,
         streams: fn(&mut T) -> &mut Streams,
     ) -> Result<(T, Vec<String>), BackupError> {
-        let (version, _, body) = self.read_any(name, VERSION_WITH_REFERENCES).await?;
+        let (version, _, body) = self.read_any(name, VERSION_COMPRESSED).await?;
         let (mut value, rest) = unpack::<T>(&body).map_err(|_| self.corrupt(name, "it cannot be decoded"))?;
         // The checksum does not cover the version. A part that is present is therefore read, whatever the version is.
         if version == VERSION && rest.is_empty() {
@@ -175,7 +184,7 @@ impl Repository {
         for (uid, gaps) in gaps {
             streams(&mut value).entry(uid).or_default().unread = gaps;
         }
-        if version != VERSION_WITH_REFERENCES && rest.is_empty() {
+        if version < VERSION_WITH_REFERENCES && rest.is_empty() {
             return Ok((value, problems));
         }
 
@@ -193,9 +202,19 @@ impl Repository {
         for (uid, history) in histories {
             streams(&mut value).entry(uid).or_default().history = Some(history);
         }
+        if rest.is_empty() {
+            return Ok((value, problems));
+        }
+
+        let (ages, rest) =
+            unpack::<BTreeMap<StreamUid, _>>(&rest).map_err(|_| self.corrupt(name, "it cannot be decoded"))?;
+        for (uid, aged_to) in ages {
+            streams(&mut value).entry(uid).or_default().aged_to = Some(aged_to);
+        }
         if !rest.is_empty() {
-            for (uid, aged_to) in self.decode::<BTreeMap<StreamUid, _>>(name, &rest)? {
-                streams(&mut value).entry(uid).or_default().aged_to = Some(aged_to);
+            let segments = streams(&mut value).values_mut().flat_map(|records| &mut records.segments);
+            for (segment, bytes) in segments.zip(self.decode::<Vec<_>>(name, &rest)?) {
+                segment.object.expanded_bytes = bytes;
             }
         }
         Ok((value, problems))
@@ -308,19 +327,44 @@ impl Repository {
         self.write_as(VERSION, name, body).await
     }
 
+    /// As [`Repository::write`], and compresses `body` if that saves space.
+    pub(crate) async fn write_compressed(&self, name: String, body: Bytes) -> Result<ObjectRef, BackupError> {
+        let plain = body.clone();
+        let compress = move || {
+            let mut frame = Vec::new();
+            write_frame(&plain, &mut frame).then_some(frame)
+        };
+        let (Some(frame), Ok(bytes)) = (blocking(compress).await.map_err(unreadable)?, u32::try_from(body.len()))
+        else {
+            return self.write(name, body).await;
+        };
+        drop(body);
+        Ok(ObjectRef { expanded_bytes: Some(bytes), ..self.write_as(VERSION_COMPRESSED, name, frame.into()).await? })
+    }
+
     async fn write_as(&self, version: u8, name: String, body: Bytes) -> Result<ObjectRef, BackupError> {
         let bytes = (HEADER_BYTES + body.len()) as u64;
         let checksum = crc_fast::crc32_iscsi(&body);
         let header = [&MAGIC[..], &[version][..], &checksum.to_be_bytes()[..]].concat();
         let payload = PutPayload::from_iter([Bytes::from(header), body]);
         self.put(&name, payload).await?;
-        Ok(ObjectRef { name, bytes, checksum })
+        Ok(ObjectRef { name, bytes, checksum, expanded_bytes: None })
     }
 
     /// Reads the body of an object that a manifest names.
     pub(crate) async fn read(&self, object: &ObjectRef) -> Result<Bytes, BackupError> {
-        let (_, checksum, body) = self.read_any(&object.name, VERSION).await?;
-        if checksum == object.checksum { Ok(body) } else { Err(self.corrupt(&object.name, "it was replaced")) }
+        let expected = if object.expanded_bytes.is_some() { VERSION_COMPRESSED } else { VERSION };
+        let (version, checksum, body) = self.read_any(&object.name, expected).await?;
+        if (version, checksum) != (expected, object.checksum) {
+            return Err(self.corrupt(&object.name, "it was replaced"));
+        }
+
+        let Some(bytes) = object.expanded_bytes else { return Ok(body) };
+        let expand = move || {
+            let mut plain = Vec::new();
+            expand_frames(&body, bytes as usize, &mut plain).map(|()| plain.into())
+        };
+        blocking(expand).await.map_err(unreadable)?.map_err(|_| self.corrupt(&object.name, "it cannot be expanded"))
     }
 
     /// Reads an object that holds one value.

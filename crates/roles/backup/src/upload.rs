@@ -42,6 +42,8 @@ pub(crate) struct Upload<'a> {
     /// Whether it leaves out the records that the tier has.
     pub refers_to_tier: bool,
     pub is_salvage: bool,
+    /// Whether it compresses its segments.
+    pub compresses: bool,
     pub queues: QueueProgress,
     /// The keys that `queues` lacks because their groups have no majority.
     pub unread_queues: Vec<(u128, ShardId)>,
@@ -106,6 +108,7 @@ impl<'a> Upload<'a> {
             streams,
             refers_to_tier: false,
             is_salvage: false,
+            compresses: false,
             queues: QueueProgress::default(),
             unread_queues: Vec::new(),
             merges: None,
@@ -142,9 +145,12 @@ impl<'a> Upload<'a> {
         Ok(images)
     }
 
-    pub async fn object(&mut self, body: Bytes) -> Result<ObjectRef, BackupError> {
+    pub async fn object(&mut self, body: Bytes, compresses: bool) -> Result<ObjectRef, BackupError> {
         let name = format!("{OBJECTS}/{}/{:032x}", self.start.id, self.job.env.random.u128());
-        let object = self.job.repository.write(name, body).await.map_err(|error| {
+        let repository = self.job.repository;
+        let written =
+            if compresses { repository.write_compressed(name, body).await } else { repository.write(name, body).await };
+        let object = written.map_err(|error| {
             BackupError::Failed(format!("{error}; if the location is full, `anabranch backup prune` frees space"))
         })?;
         self.shared.bytes.update(|bytes| bytes + object.bytes);
@@ -341,7 +347,7 @@ impl<'a> Upload<'a> {
     pub async fn store(&mut self, segment: OpenSegment) -> Result<Option<Segment>, BackupError> {
         let OpenSegment { body, records, first, last_arrival } = segment;
         let Some(first) = first else { return Ok(None) };
-        let object = self.object(body.into()).await?;
+        let object = self.object(body.into(), self.compresses).await?;
         self.shared.records.update(|sum| sum + records);
         Ok(Some(Segment { object, records, first, last_arrival }))
     }

@@ -106,7 +106,7 @@ impl Job<'_> {
         let mut left: u64 = objects.clone().map(|object| object.bytes).sum();
         let budget = &Budget::new(READS_AT_ONCE as u64 * self.segment_bytes);
         let reads = objects.map(|object| async move {
-            let _memory = budget.take(object.bytes).await;
+            let _memory = budget.take(object.plain_bytes()).await;
             self.read_segment(object).await
         });
         let mut reads = futures::stream::iter(reads).buffered(SHARES);

@@ -167,3 +167,5 @@ pub(crate) const PAIRS_LEVEL: u16 = 30;
 pub const MACHINES_LEVEL: u16 = 30;
 /// The time from a backup to the end of its restore does not count towards the retention.
 pub const RESTORE_GAP_LEVEL: u16 = 30;
+/// A backup compresses its segments. Below this level, a rollback could leave a job that cannot read its location.
+pub const COMPRESSED_BACKUP_LEVEL: u16 = 30;

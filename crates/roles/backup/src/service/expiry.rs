@@ -30,7 +30,7 @@ impl BackupService {
             let earliest = groups_of(stream).into_iter().map(|group| replies.get(&group)?.get(&uid).copied()).min();
             ages.extend(earliest.flatten().map(|time| (uid, time)));
         }
-        Ok(pack(&ages, &[]))
+        Ok(pack(&(ages, self.view.load().feature_level), &[]))
     }
 
     async fn ages_in(&self, group: GroupId) -> Option<(GroupId, Ages)> {

@@ -14,7 +14,12 @@ fn id(backup: u64) -> String {
 
 /// Number 0 is the state of `backup`, and the others are its segments.
 fn object(backup: u64, number: u64) -> ObjectRef {
-    ObjectRef { name: format!("objects/{}/{number:032x}", id(backup)), bytes: number, checksum: 0 }
+    ObjectRef {
+        name: format!("objects/{}/{number:032x}", id(backup)),
+        bytes: number,
+        checksum: 0,
+        expanded_bytes: None,
+    }
 }
 
 fn backup(number: u64, segments: &[ObjectRef]) -> Backup {
