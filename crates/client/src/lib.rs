@@ -77,7 +77,7 @@ pub use consumer::{Consumer, ConsumerConfig, Event, Lease};
 pub use credentials::Credentials;
 pub use error::{Error, ErrorKind};
 pub use gaps::ExpiryGap;
-pub use producer::{Producer, ProducerConfig, ProducerMetrics, Receipt, Retry, Stored, UserRecord, Writer};
+pub use producer::{Producer, ProducerConfig, ProducerMetrics, Receipt, Receipts, Retry, Stored, UserRecord, Writer};
 pub use read_metrics::ReadMetrics;
 pub use reader::{Reader, ReaderConfig};
 pub use record::{Batch, Position, Record, Start};

@@ -4,23 +4,23 @@ mod batcher;
 mod driver;
 mod failures;
 mod lane;
+mod receipt;
 #[cfg(test)]
 mod tests;
 mod writer;
 
+pub use receipt::{Receipt, Receipts};
 pub use writer::Writer;
 
 use crate::{Client, Error, ErrorKind};
 use anabranch_types::limits::RECORD_BYTES_MAX;
 use batcher::Identity;
 use bytes::Bytes;
-use driver::{Command, Waiter};
-use std::pin::{Pin, pin};
+use driver::Command;
+use receipt::{Results, Waiter, stopped};
 use std::sync::Arc;
-use std::task::{Context, Poll};
 use std::time::Duration;
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
-use tokio::task::coop::unconstrained;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 
 /// The memory that a buffered record takes in addition to its data and key.
 const RECORD_OVERHEAD_BYTES: usize = 320;
@@ -99,7 +99,7 @@ impl Retry {
 pub struct ProducerConfig {
     /// The stream's name or ARN.
     pub stream: String,
-    /// How long a record may wait for others to fill its batch. Default: 20 ms.
+    /// How long a record may wait for others to fill its batch, unless its [`Receipt`] is awaited. Default: 20 ms.
     pub max_buffer_time: Duration,
     /// The memory for records without a result. [`Producer::put`] waits while it is full. Default: 16 MiB.
     pub max_buffer_bytes: usize,
@@ -153,27 +153,6 @@ pub struct ProducerMetrics {
     pub aggregates_misrouted: u64,
     /// The latest error that is being retried. A written record clears it.
     pub last_error: Option<Error>,
-}
-
-/// Resolves to the result of one record. Dropping it does not cancel the write.
-///
-/// It resolves once the record is durable on a majority of its replicas, or has failed permanently. With
-/// [`Retry::Forever`], that has no time limit. After [`ErrorKind::TimedOut`], the record may have been written.
-#[derive(Debug)]
-pub struct Receipt(oneshot::Receiver<Result<Stored, Error>>);
-
-impl Future for Receipt {
-    type Output = Result<Stored, Error>;
-
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        // Once a task has used up its turn, Tokio puts off each ready channel. A `FuturesUnordered` would then poll
-        // thousands of ready receipts again and again. `put` still ends the turn.
-        pin!(unconstrained(&mut self.0)).poll(context).map(|result| result.unwrap_or_else(|_| Err(stopped())))
-    }
-}
-
-fn stopped() -> Error {
-    Error::new(ErrorKind::Other, "the producer's runtime has shut down")
 }
 
 /// Writes records to one stream. Clones share the buffer.
@@ -243,15 +222,36 @@ impl Producer {
         self.buffer(record, Some(Identity { writer: Some(writer.clone()), number })).await
     }
 
+    /// As [`Producer::put`] for each of `records`, at a fraction of its cost. It reports only their failures.
+    ///
+    /// # Errors
+    /// That of the first record that fails [`Producer::check`]. None is written then.
+    pub async fn put_all(&self, records: Vec<UserRecord>) -> Result<Receipts, Error> {
+        let (results, receipts) = Results::new(records.len(), self.admit(&records).await?);
+        self.commands.send(Command::PutAll(records, results)).await.map_err(|_| stopped())?;
+        Ok(receipts)
+    }
+
+    /// Checks a record as a put does.
+    ///
+    /// # Errors
+    /// [`ErrorKind::InvalidArgument`] for an invalid key or a record over 10 MiB.
+    pub fn check(&self, record: &UserRecord) -> Result<(), Error> {
+        record.check(self.optional_keys)
+    }
+
     async fn buffer(&self, record: UserRecord, identity: Option<Identity>) -> Result<Receipt, Error> {
-        record.check(self.optional_keys)?;
-        // A record that is larger than the buffer takes all of it.
-        let bytes = (record.bytes() + RECORD_OVERHEAD_BYTES).min(self.memory_bytes) as u32;
-        let memory = Arc::clone(&self.memory).acquire_many_owned(bytes).await.map_err(|_| stopped())?;
-        let (result, receipt) = oneshot::channel();
-        let put = Command::Put(record, identity, Waiter { result, task: tokio::task::try_id(), _memory: memory });
-        self.commands.send(put).await.map_err(|_| stopped())?;
-        Ok(Receipt(receipt))
+        let (waiter, receipt) = Waiter::single(self.admit(std::slice::from_ref(&record)).await?, &self.commands);
+        self.commands.send(Command::Put(record, identity, waiter)).await.map_err(|_| stopped())?;
+        Ok(receipt)
+    }
+
+    /// Waits for space in the buffer. Records that are larger than the buffer take all of it.
+    async fn admit(&self, records: &[UserRecord]) -> Result<OwnedSemaphorePermit, Error> {
+        records.iter().try_for_each(|record| self.check(record))?;
+        let bytes: usize = records.iter().map(|record| record.bytes() + RECORD_OVERHEAD_BYTES).sum();
+        let permits = u32::try_from(bytes.min(self.memory_bytes)).unwrap_or(u32::MAX);
+        Arc::clone(&self.memory).acquire_many_owned(permits).await.map_err(|_| stopped())
     }
 
     /// Sends the buffered records at once, and waits until every record put before this call has its result.

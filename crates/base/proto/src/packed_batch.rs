@@ -12,12 +12,34 @@ const FRAMING_BYTES: usize = 8;
 
 /// A record of a packed batch. Its key and data are slices of the batch, and are not validated.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PackedRecord {
+pub struct PackedRecord<B = Bytes> {
     pub explicit_hash_key: Option<u128>,
     pub writer_number: Option<u64>,
     pub writer_index: Option<u32>,
-    pub partition_key: Bytes,
-    pub data: Bytes,
+    pub partition_key: B,
+    pub data: B,
+}
+
+impl PackedRecord<&[u8]> {
+    /// Appends its packed form.
+    pub fn write(&self, out: &mut Vec<u8>) {
+        let flags = out.len();
+        out.push(0);
+        if let Some(key) = self.explicit_hash_key {
+            out[flags] |= EXPLICIT_HASH_KEY;
+            out.put_u128(key);
+        }
+        for (flag, value) in [(WRITER_NUMBER, self.writer_number), (WRITER_INDEX, self.writer_index.map(u64::from))] {
+            if let Some(value) = value {
+                out[flags] |= flag;
+                encode_varint(value, out);
+            }
+        }
+        for bytes in [self.partition_key, self.data] {
+            encode_varint(bytes.len() as u64, out);
+            out.put_slice(bytes);
+        }
+    }
 }
 
 /// Replaces the `records` of `batch` with their packed form. A batch stays as it is if its numbers have gaps, or if a
@@ -35,23 +57,11 @@ pub fn pack(batch: &mut ProduceBatch) {
 }
 
 fn write(record: &ProduceRecord, out: &mut Vec<u8>) -> Option<()> {
+    let ProduceRecord { writer_number, writer_index, .. } = *record;
     let entry = record.entry.as_ref()?;
-    let flags = out.len();
-    out.push(0);
-    if let Some(text) = &entry.explicit_hash_key {
-        out[flags] |= EXPLICIT_HASH_KEY;
-        out.put_u128(text.parse().ok()?);
-    }
-    for (flag, value) in [(WRITER_NUMBER, record.writer_number), (WRITER_INDEX, record.writer_index.map(u64::from))] {
-        if let Some(value) = value {
-            out[flags] |= flag;
-            encode_varint(value, out);
-        }
-    }
-    for bytes in [entry.partition_key.as_bytes(), &entry.data] {
-        encode_varint(bytes.len() as u64, out);
-        out.put_slice(bytes);
-    }
+    let explicit_hash_key = entry.explicit_hash_key.as_deref().map(str::parse).transpose().ok()?;
+    let partition_key = entry.partition_key.as_bytes();
+    PackedRecord { explicit_hash_key, writer_number, writer_index, partition_key, data: &entry.data[..] }.write(out);
     Some(())
 }
 

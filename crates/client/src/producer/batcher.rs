@@ -16,12 +16,13 @@
 mod outcomes;
 
 use super::failures::Failure;
-use super::lane::{Entry, Lane, Outcome, Pending, Round};
-use super::{ProducerConfig, ProducerMetrics, Retry, Stored, UserRecord, Writer};
+use super::lane::{Entry, Lane, Location, Outcome, Pending, Round};
+use super::{ProducerConfig, ProducerMetrics, Retry, UserRecord, Writer};
 use crate::aggregation::{self, ENVELOPE_BYTES, part_bytes};
-use crate::proto::{ProduceBatch, ProduceRecord, ProduceWriter, PutEntry};
+use crate::proto::{ProduceBatch, ProduceWriter};
 use crate::{Error, ErrorKind};
 use anabranch_proto::latest::{self, ProduceSpan};
+use anabranch_proto::packed_batch::PackedRecord;
 use anabranch_types::limits::RECORD_BYTES_DEFAULT;
 use anabranch_types::{HashKey, HashKeyRange, Monotonic, WriterId};
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -54,14 +55,17 @@ pub(super) struct Identity {
 }
 
 /// A batch that is being filled.
+#[derive(Default)]
 struct Outgoing {
     batch: ProduceBatch,
+    packed: Vec<u8>,
+    entries: usize,
     /// The index of each of the batch's writers.
     writers: HashMap<u128, u32>,
 }
 
 impl Outgoing {
-    fn push(&mut self, number: u64, identity: &Identity, entry: PutEntry) {
+    fn push(&mut self, number: u64, identity: &Identity, first: &UserRecord, data: &[u8]) {
         let writer_index = identity.writer.as_ref().map(|writer| {
             *self.writers.entry(writer.id()).or_insert_with(|| {
                 let writer_id = writer.id().to_be_bytes().to_vec().into();
@@ -70,7 +74,11 @@ impl Outgoing {
             })
         });
         let writer_number = Some(identity.number).filter(|own| *own != number);
-        self.batch.records.push(ProduceRecord { number, entry: Some(entry), writer_number, writer_index });
+        let UserRecord { partition_key, explicit_hash_key, .. } = first;
+        let partition_key = partition_key.as_bytes();
+        PackedRecord { explicit_hash_key: *explicit_hash_key, writer_number, writer_index, partition_key, data }
+            .write(&mut self.packed);
+        self.entries += 1;
     }
 }
 
@@ -125,11 +133,13 @@ pub(super) struct Batcher<T> {
     next_number: u64,
     /// Records with lower IDs do not wait for their batch to fill.
     flush_before: u64,
+    /// A caller may be waiting for a record with a lower ID.
+    awaited_before: u64,
     /// When any lane last stored a record.
     stored_at: Monotonic,
     /// Those of the aggregates in the last batch.
     pub spans: Vec<ProduceSpan>,
-    pub results: Vec<(T, Result<Stored, Error>)>,
+    pub results: Vec<(T, Result<Location, Error>)>,
     /// The errors among `results`, in the same order.
     pub failures: Vec<Failure>,
     pub metrics: ProducerMetrics,
@@ -151,6 +161,7 @@ impl<T> Batcher<T> {
             next_id: 0,
             next_number: 1,
             flush_before: 0,
+            awaited_before: 0,
             stored_at: Monotonic::ZERO,
             spans: Vec::new(),
             results: Vec::new(),
@@ -194,6 +205,22 @@ impl<T> Batcher<T> {
     pub fn flush(&mut self) -> u64 {
         self.flush_before = self.next_id;
         self.next_id
+    }
+
+    /// Reports that a caller waits for one of the current records.
+    pub fn hurry(&mut self) {
+        self.awaited_before = self.next_id;
+    }
+
+    /// How long records wait for their batch to fill. A caller's wait ends that time only while nothing is in flight, so
+    /// that the records of many callers still share their batches.
+    fn buffer_time(&self) -> Duration {
+        let is_awaited = |lane: &Lane<T>| lane.waiting.front().is_some_and(|first| first.id < self.awaited_before);
+        if self.rounds.is_empty() && self.lanes.iter().any(is_awaited) {
+            Duration::ZERO
+        } else {
+            self.config.max_buffer_time
+        }
     }
 
     pub fn is_flushed(&self, mark: u64) -> bool {
@@ -300,7 +327,7 @@ impl<T> Batcher<T> {
         waiting.into_iter().for_each(|pending| self.enqueue(pending));
     }
 
-    fn finish(&mut self, pending: Pending<T>, result: Result<Stored, Error>) {
+    fn finish(&mut self, pending: Pending<T>, result: Result<Location, Error>) {
         self.metrics.records_pending -= 1;
         if let Err(error) = &result {
             self.metrics.records_failed += 1;
@@ -364,20 +391,21 @@ impl<T> Batcher<T> {
     /// The next time at which [`Self::advance`] or [`Self::take`] has work without another event.
     pub fn wakes_at(&self) -> Option<Monotonic> {
         let may_send = self.may_send() && !self.is_starved;
-        let times = |lane| [self.expires_at(lane), self.due_at(lane, self.config.max_buffer_time).filter(|_| may_send)];
+        let buffer_time = self.buffer_time();
+        let times = |lane| [self.expires_at(lane), self.due_at(lane, buffer_time).filter(|_| may_send)];
         self.lanes.iter().flat_map(times).flatten().min()
     }
 
     /// Starts a round in every lane that is due, as far as the credits allow.
     pub fn take(&mut self, now: Monotonic) -> Option<ProduceBatch> {
-        let batch = ProduceBatch { batch: self.next_number, ..ProduceBatch::default() };
-        let mut outgoing = Outgoing { batch, writers: HashMap::new() };
+        let batch = ProduceBatch { batch: self.next_number, first_number: self.next_number, ..ProduceBatch::default() };
+        let mut outgoing = Outgoing { batch, ..Outgoing::default() };
         self.is_starved = false;
         self.spans.clear();
 
         // With a timer for each lane, a steady trickle would leave in many small batches, and each costs a log entry.
         let leave_together = self.lanes.iter().any(|lane| self.has_waited_out(lane, now));
-        let buffer_time = if leave_together { Duration::ZERO } else { self.config.max_buffer_time };
+        let buffer_time = if leave_together { Duration::ZERO } else { self.buffer_time() };
         for index in (self.cursor..self.lanes.len()).chain(0..self.cursor) {
             if self.due_at(&self.lanes[index], buffer_time).is_none_or(|at| at > now) {
                 continue;
@@ -386,16 +414,16 @@ impl<T> Batcher<T> {
                 // This lane goes first next time, so that the others cannot take all the credits. If the batch has
                 // records, it may only be full, and the caller takes another one.
                 self.cursor = index;
-                self.is_starved = outgoing.batch.records.is_empty();
+                self.is_starved = outgoing.entries == 0;
                 break;
             }
         }
 
-        if outgoing.batch.records.is_empty() {
+        if outgoing.entries == 0 {
             return None;
         }
         let settled_below = self.lanes.iter().filter(|lane| lane.has_entries()).map(|lane| lane.numbered_from).min()?;
-        Some(ProduceBatch { settled_below, ..outgoing.batch })
+        Some(ProduceBatch { settled_below, packed_records: outgoing.packed.into(), ..outgoing.batch })
     }
 
     /// Adds a round of the lane to `outgoing`. Returns `false` if not even its first entry fits.
@@ -409,9 +437,10 @@ impl<T> Batcher<T> {
         // A record takes 200 bytes here, so a growing list would copy more than small records' data.
         let expected = self.lanes[index].waiting.len().min(self.credits.entries as usize).min(BATCH_ENTRIES_MAX);
         let mut records = Vec::with_capacity(expected);
-        let mut entries = Vec::new();
+        let mut entries = Vec::with_capacity(if self.config.aggregate { 0 } else { expected });
+        outgoing.packed.reserve(self.lanes[index].waiting_bytes.min(usize::try_from(self.credits.bytes).unwrap_or(0)));
         let mut keys = RoundKeys::new();
-        while self.credits.entries > 0 && outgoing.batch.records.len() < BATCH_ENTRIES_MAX {
+        while self.credits.entries > 0 && outgoing.entries < BATCH_ENTRIES_MAX {
             let start = records.len();
             if is_resend {
                 self.take_resend(index, now, &mut records);
@@ -457,19 +486,21 @@ impl<T> Batcher<T> {
 
     /// Packs `records` into one entry of `outgoing`, and pays its credits. Its first record keeps the entry's identity.
     fn send_entry(&mut self, records: &mut [Pending<T>], outgoing: &mut Outgoing) {
-        let UserRecord { partition_key, explicit_hash_key, mut data } = records[0].record.clone();
+        let mut aggregate = None;
         if records.len() > 1 {
-            data = aggregation::encode(records.iter().map(|pending| &pending.record));
+            aggregate = Some(aggregation::encode(records.iter().map(|pending| &pending.record)));
             let hash_keys = HashKeyRange::spanning(records.iter().map(|pending| pending.hash))
                 .map(|span| latest::HashKeyRange { start: span.start().to_string(), end: span.end().to_string() });
             self.spans.push(ProduceSpan { number: self.next_number, hash_keys });
         }
-        self.credits.entries -= 1;
-        self.credits.bytes -= (partition_key.len() + data.len()) as i64;
 
-        let entry = PutEntry { partition_key, explicit_hash_key: explicit_hash_key.map(|key| key.to_string()), data };
-        let identity = records[0].identity.get_or_insert(Identity { writer: None, number: self.next_number });
-        outgoing.push(self.next_number, identity, entry);
+        let Pending { record, identity, .. } = &mut records[0];
+        let data = aggregate.as_ref().unwrap_or(&record.data);
+        self.credits.entries -= 1;
+        self.credits.bytes -= (record.partition_key.len() + data.len()) as i64;
+
+        let identity = identity.get_or_insert(Identity { writer: None, number: self.next_number });
+        outgoing.push(self.next_number, identity, record, data);
         self.next_number += 1;
     }
 

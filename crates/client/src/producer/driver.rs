@@ -5,7 +5,8 @@
 
 use super::batcher::{Batcher, Identity};
 use super::failures::{FailureLog, Flush, Flushes, Task};
-use super::{ProducerConfig, ProducerMetrics, QUEUE_LENGTH, Retry, Stored, UserRecord};
+use super::receipt::{Results, Waiter};
+use super::{ProducerConfig, ProducerMetrics, QUEUE_LENGTH, Retry, UserRecord};
 use crate::client::Pauses;
 use crate::connection::MESSAGE_BYTES_MAX;
 use crate::patience::{PATIENT_TIME, Patience};
@@ -13,7 +14,6 @@ use crate::{Client, Connection, Error, ErrorKind, latest, stream_ref};
 use anabranch_proto::latest::produce_request::Step;
 use anabranch_proto::latest::records_client::RecordsClient;
 use anabranch_proto::latest::{AcknowledgeFailure, ProduceBatch, ProduceOpen, ProduceRequest, ProduceResponse};
-use anabranch_proto::packed_batch;
 use anabranch_runtime::{OsRandom, Random, transfer_time};
 use anabranch_types::Monotonic;
 use bytes::Bytes;
@@ -22,7 +22,7 @@ use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt, TryFutureExt, TryStreamExt};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
 use tonic::Status;
 
@@ -40,21 +40,15 @@ const MOVE_PAUSE: Duration = Duration::from_secs(10);
 
 pub(super) enum Command {
     Put(UserRecord, Option<Identity>, Waiter),
+    PutAll(Vec<UserRecord>, Arc<Results>),
     Flush(Flush, Task),
-}
-
-pub(super) struct Waiter {
-    pub result: oneshot::Sender<Result<Stored, Error>>,
-    pub task: Task,
-    /// The record's share of the buffer, which is freed with its result.
-    pub _memory: OwnedSemaphorePermit,
+    /// A caller has begun to wait for a receipt.
+    Hurry,
 }
 
 /// A Produce call, which may still be connecting. Its responses end with an error.
 struct Call {
     requests: mpsc::Sender<ProduceRequest>,
-    /// Whether the server accepts packed batches. The response with the first credits shows it.
-    is_packed: bool,
     responses: Responses,
     connection: Arc<OnceLock<Connection>>,
 }
@@ -161,7 +155,12 @@ impl Drop for Driver {
         let stream = &self.config.stream;
         self.log.write_if_due(stream, Monotonic::MAX);
         let commands = std::iter::from_fn(|| self.inbox.try_recv().ok());
-        let unread = commands.filter(|command| matches!(command, Command::Put(..))).count();
+        let count = |command| match command {
+            Command::Put(..) => 1,
+            Command::PutAll(records, _) => records.len(),
+            Command::Flush(..) | Command::Hurry => 0,
+        };
+        let unread: usize = commands.map(count).sum();
         let records = self.batcher.metrics.records_pending + unread as u64;
         if records > 0 {
             tracing::warn!(stream, records, "records have no result, and their producer has stopped");
@@ -179,6 +178,12 @@ impl Driver {
         for command in commands {
             match command {
                 Command::Put(record, identity, waiter) => self.batcher.push(record, identity, waiter, now),
+                Command::PutAll(records, results) => {
+                    for (index, record) in records.into_iter().enumerate() {
+                        self.batcher.push(record, None, Waiter::Part(Arc::clone(&results), index), now);
+                    }
+                }
+                Command::Hurry => self.batcher.hurry(),
                 Command::Flush(flush, task) => self.flushes.begin(flush, task, self.batcher.flush()),
             }
         }
@@ -234,9 +239,6 @@ impl Driver {
         }
         if response.stream_uid != 0 {
             self.stream_uid = Some(response.stream_uid);
-        }
-        if let Some(call) = &mut self.call {
-            call.is_packed = response.packed;
         }
 
         let failure = response.failed.iter().find(|failed| failed.blocked_by.is_none());
@@ -321,10 +323,7 @@ impl Driver {
     fn send(&mut self) {
         let now = self.now();
         self.batcher.advance(now);
-        while let Some(mut batch) = self.batcher.take(now) {
-            if self.call.as_ref().is_some_and(|call| call.is_packed) {
-                packed_batch::pack(&mut batch);
-            }
+        while let Some(batch) = self.batcher.take(now) {
             let spans = std::mem::take(&mut self.batcher.spans);
             self.request(Step::Batch(ProduceBatch { spans, ..latest::batch(batch) }));
         }
@@ -357,7 +356,7 @@ impl Driver {
             let ended = stream::once(async { Err(Status::unavailable("the server ended the call")) });
             Ok::<_, Error>(opened.map_err(&failed)?.chain(ended).map_err(failed))
         };
-        Call { requests, is_packed: false, responses: opening.try_flatten_stream().boxed(), connection }
+        Call { requests, responses: opening.try_flatten_stream().boxed(), connection }
     }
 
     fn open_request(&self) -> ProduceOpen {
@@ -381,14 +380,11 @@ impl Driver {
         let failures = std::mem::take(&mut self.batcher.failures);
         self.flushes.record(&failures);
         let failed = self.batcher.results.iter().filter(|(_, result)| result.is_err());
-        failures.iter().zip(failed).for_each(|(failure, (waiter, _))| self.flushes.record_own(waiter.task, failure));
+        failures.iter().zip(failed).for_each(|(failure, (waiter, _))| self.flushes.record_own(waiter.task(), failure));
         self.log.record(&failures);
         self.log.write_if_due(&self.config.stream, self.now());
 
-        // A caller may have dropped its receipt.
-        for (waiter, result) in self.batcher.results.drain(..) {
-            let _ = waiter.result.send(result);
-        }
+        self.batcher.results.drain(..).for_each(|(waiter, result)| waiter.finish(result));
         self.flushes.complete(|mark| self.batcher.is_flushed(mark));
     }
 }

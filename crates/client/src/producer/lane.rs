@@ -1,10 +1,10 @@
 //! The records of one range of hash keys: waiting, in flight, or to be sent again.
 
 use super::batcher::Identity;
-use super::{Retry, UserRecord};
+use super::{Retry, Stored, UserRecord};
 use crate::Error;
 use crate::aggregation::{has_magic, hash_key, part_bytes};
-use anabranch_types::{HashKey, Monotonic};
+use anabranch_types::{HashKey, Monotonic, SequenceNumber};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,10 +53,40 @@ impl<T> Pending<T> {
     }
 }
 
+/// A sequence number. Most are never read, and their digits cost more than the rest of a result.
+#[derive(Debug, Clone)]
+pub(super) enum Number {
+    Text(Arc<str>),
+    Parsed(SequenceNumber),
+}
+
+impl Number {
+    pub fn into_text(self) -> Arc<str> {
+        match self {
+            Number::Text(text) => text,
+            Number::Parsed(number) => number.into(),
+        }
+    }
+}
+
+/// A [`Stored`] that no caller has asked for yet.
+#[derive(Debug, Clone)]
+pub(super) struct Location {
+    pub shard_id: Arc<str>,
+    pub number: Number,
+    pub sub_sequence_number: u64,
+}
+
+impl Location {
+    pub fn into_stored(self) -> Stored {
+        let Location { shard_id, number, sub_sequence_number } = self;
+        Stored { shard_id, sequence_number: number.into_text(), sub_sequence_number }
+    }
+}
+
 /// The server's response to one entry.
 pub(super) enum Outcome {
-    /// The shard and the sequence number.
-    Stored(Arc<str>, Arc<str>),
+    Stored(Arc<str>, Number),
     Failed(Error),
     /// It may have been written.
     Unknown(Error),

@@ -1,10 +1,12 @@
 //! The batcher against a model of the server, with seeded faults and reshards.
 
 use super::batcher::{Batcher, Identity};
+use super::lane::Location;
 use super::*;
-use crate::proto::{ProduceBatch, PutEntry};
+use crate::proto::{ProduceBatch, ProduceRecord, PutEntry};
 use crate::{Record, aggregation, record};
 use anabranch_proto::latest::{self, ProduceCredits, ProduceFailed, ProduceResponse, ProduceSpan, ProduceStored};
+use anabranch_proto::packed_batch::{PackedRecord, unpack};
 use anabranch_runtime::{Random, SeededRandom};
 use anabranch_types::{HashKey, HashKeyRange, Monotonic};
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
@@ -161,6 +163,18 @@ fn user_record(number: u32, key: u64, bytes: usize) -> UserRecord {
     UserRecord { explicit_hash_key: key.is_multiple_of(5).then(|| u128::MAX / 61 * u128::from(key)), ..record }
 }
 
+/// The next batch, with its records unpacked.
+fn take(batcher: &mut Batcher<u32>, now: Monotonic) -> Option<ProduceBatch> {
+    let batch = batcher.take(now)?;
+    let records = (batch.first_number..).zip(unpack(&batch.packed_records)).map(|(number, record)| {
+        let PackedRecord { explicit_hash_key, writer_number, writer_index, partition_key, data } = record.unwrap();
+        let partition_key = String::from_utf8(partition_key.into()).unwrap();
+        let entry = PutEntry { partition_key, explicit_hash_key: explicit_hash_key.map(|key| key.to_string()), data };
+        ProduceRecord { number, entry: Some(entry), writer_number, writer_index }
+    });
+    Some(ProduceBatch { records: records.collect(), ..batch })
+}
+
 fn numbered(writer: u128, number: u64) -> Identity {
     Identity { writer: Some(Writer::new(writer)), number }
 }
@@ -205,7 +219,7 @@ fn run(seed: u64, count: u32, is_lossy: bool) -> (Server, Batcher<u32>) {
             }
         }
         batcher.advance(now);
-        while let Some(batch) = batcher.take(now) {
+        while let Some(batch) = take(&mut batcher, now) {
             server.note_spans(&batcher.spans);
             server.accept(batch);
         }
@@ -227,7 +241,12 @@ fn every_record_is_read_once_in_the_order_of_its_key_at_the_reported_place() {
         assert!(seen.len() == 200 && read.len() == 200, "seed {seed}: {} of {}", seen.len(), read.len());
         assert_eq!(batcher.results.len(), 200, "seed {seed}");
         for (number, result) in &batcher.results {
-            assert!(read.iter().any(|(_, other, at)| other == number && result.as_ref() == Ok(at)), "seed {seed}");
+            assert!(
+                read.iter()
+                    .any(|(_, other, at)| other == number
+                        && result.clone().map(Location::into_stored).as_ref() == Ok(at)),
+                "seed {seed}"
+            );
         }
         misrouted += batcher.metrics.aggregates_misrouted;
     }
@@ -247,9 +266,9 @@ fn two_records() -> (Batcher<u32>, Server) {
 #[test]
 fn records_wait_for_the_buffer_time_unless_they_are_flushed() {
     let (mut batcher, mut server) = two_records();
-    assert_eq!((batcher.take(Monotonic::ZERO), batcher.wakes_at()), (None, Some(Monotonic::from_millis(20))));
+    assert_eq!((take(&mut batcher, Monotonic::ZERO), batcher.wakes_at()), (None, Some(Monotonic::from_millis(20))));
     let mark = batcher.flush();
-    server.accept(batcher.take(Monotonic::ZERO).expect("a batch"));
+    server.accept(take(&mut batcher, Monotonic::ZERO).expect("a batch"));
     batcher.push(user_record(2, 1, 10), None, 2, Monotonic::ZERO);
     while let Some(response) = server.step(0, None) {
         assert!(!batcher.is_flushed(mark));
@@ -277,7 +296,7 @@ fn a_partition_key_is_in_one_aggregate_of_a_round_even_if_its_hash_keys_differ()
 fn an_invalid_record_fails_alone() {
     let ((mut batcher, mut server), now) = (two_records(), Monotonic::from_secs(1));
     for fault in [Some("ValidationException"), None] {
-        server.accept(batcher.take(now).expect("a batch"));
+        server.accept(take(&mut batcher, now).expect("a batch"));
         batcher.receive(server.step(0, fault).expect("a response"));
         server.blocked.clear();
         batcher.advance(now);
@@ -288,16 +307,31 @@ fn an_invalid_record_fails_alone() {
 }
 
 #[test]
+fn a_wait_ends_the_buffer_time_only_while_nothing_is_in_flight() {
+    let (mut batcher, mut server) = two_records();
+    batcher.hurry();
+    server.accept(take(&mut batcher, Monotonic::ZERO).expect("a batch"));
+
+    (2..5).for_each(|number| batcher.push(user_record(number, number.into(), 10), None, number, Monotonic::ZERO));
+    batcher.hurry();
+    assert_eq!(take_count(&mut batcher, 1), 0);
+    while let Some(response) = server.step(0, None) {
+        batcher.receive(response);
+    }
+    assert_eq!(take_count(&mut batcher, 2), 3);
+}
+
+#[test]
 fn a_record_whose_number_is_settled_is_sent_again_under_a_new_identity() {
     let (mut batcher, now) = (Batcher::new(ProducerConfig::new("s")), Monotonic::from_secs(1));
     batcher.receive(grant());
     batcher.push(user_record(0, 1, 10), Some(numbered(7, 900)), 0, Monotonic::ZERO);
-    let first = batcher.take(now).expect("a batch").records.remove(0);
+    let first = take(&mut batcher, now).expect("a batch").records.remove(0);
     assert_eq!((first.writer_index, first.writer_number), (Some(0), Some(900)));
     let failed = ProduceFailed { number: first.number, error: Some(error("NumberSettledException")), blocked_by: None };
     batcher.receive(ProduceResponse { failed: vec![failed], ..Default::default() });
     batcher.advance(now);
-    let second = batcher.take(now).expect("a batch").records.remove(0);
+    let second = take(&mut batcher, now).expect("a batch").records.remove(0);
     assert_eq!((second.writer_index, second.writer_number, second.entry), (None, None, first.entry));
 }
 
@@ -311,7 +345,7 @@ fn a_record_does_not_expire_while_it_waits_for_the_credits_of_a_slow_round() {
     batcher.push(user_record(0, 5, 5_000), None, 0, Monotonic::ZERO);
     batcher.push(user_record(1, 60, 5_000), None, 1, Monotonic::ZERO);
     for now in [1, 101].map(Monotonic::from_secs) {
-        server.accept(batcher.take(now).expect("a batch"));
+        server.accept(take(&mut batcher, now).expect("a batch"));
         batcher.advance(now + Duration::from_secs(99));
         batcher.receive(server.step(0, None).expect("a response"));
         batcher.advance(now + Duration::from_secs(100));
@@ -322,7 +356,7 @@ fn a_record_does_not_expire_while_it_waits_for_the_credits_of_a_slow_round() {
 #[test]
 fn records_time_out_with_the_last_error() {
     let ((mut batcher, _), sent_at) = (two_records(), Monotonic::from_secs(1));
-    batcher.take(sent_at).expect("a batch");
+    take(&mut batcher, sent_at).expect("a batch");
     batcher.disconnect(&crate::latest::error(&error("ServiceUnavailable")));
     batcher.advance(sent_at);
     assert_eq!((batcher.results.len(), batcher.wakes_at()), (0, Some(Monotonic::from_secs(91))));
@@ -348,20 +382,20 @@ fn a_new_call_gets_other_keys_at_once_and_the_same_key_after_the_old_call_has_re
         batch.expect("a batch").records.into_iter().filter_map(|it| Some(it.entry?.partition_key)).collect()
     };
     let now = Monotonic::from_secs(1);
-    old.accept(batcher.take(now).expect("a batch"));
+    old.accept(take(&mut batcher, now).expect("a batch"));
     let mark = batcher.switch_call();
     batcher.push(user_record(2, 1, 10), None, 2, Monotonic::ZERO);
     batcher.push(user_record(3, 60, 10), None, 3, Monotonic::ZERO);
-    assert_eq!(batcher.take(now), None, "the old credits are void");
+    assert_eq!(take(&mut batcher, now), None, "the old credits are void");
 
     batcher.receive(grant());
-    assert_eq!(keys(batcher.take(now)), ["key-60"]);
+    assert_eq!(keys(take(&mut batcher, now)), ["key-60"]);
     while let Some(response) = old.step(0, None) {
         assert!(batcher.awaits_before(mark));
         batcher.receive(ProduceResponse { credits: None, ..response });
     }
     batcher.advance(now);
-    assert_eq!(keys(batcher.take(now)), ["key-1"]);
+    assert_eq!(keys(take(&mut batcher, now)), ["key-1"]);
     assert!(!batcher.awaits_before(mark) && batcher.metrics.records_retried == 0);
 }
 
@@ -387,7 +421,7 @@ fn each_shard_gets_its_records_in_the_order_of_their_puts_without_waiting_for_ea
             (13 * round..13 * (round + 1)).for_each(put);
             batcher.flush();
             for entry in
-                batcher.take(Monotonic::ZERO).into_iter().flat_map(|batch| batch.records).flat_map(|it| it.entry)
+                take(&mut batcher, Monotonic::ZERO).into_iter().flat_map(|batch| batch.records).flat_map(|it| it.entry)
             {
                 let shard = server
                     .shards
@@ -430,7 +464,7 @@ fn a_node_that_reports_no_shards_gets_no_aggregate_even_as_a_resend() {
 fn take_count(batcher: &mut Batcher<u32>, millis: u64) -> usize {
     let now = Monotonic::from_millis(millis);
     batcher.advance(now);
-    batcher.take(now).map_or(0, |batch| batch.records.len())
+    take(batcher, now).map_or(0, |batch| batch.records.len())
 }
 
 #[test]
@@ -469,7 +503,7 @@ fn throttle(shards: u128, keys: &[u64], fault: impl Fn(u32, u64) -> Option<lates
     for second in (10..500).step_by(10) {
         let now = Monotonic::from_secs(second);
         batcher.advance(now);
-        let sent = batcher.take(now).into_iter().flat_map(|batch| batch.records);
+        let sent = take(&mut batcher, now).into_iter().flat_map(|batch| batch.records);
         let id_of = |entry: PutEntry| u32::from_be_bytes(*entry.data.first_chunk().expect("a number"));
         let numbers: BTreeMap<_, _> = sent.map(|it| (id_of(it.entry.expect("an entry")), it.number)).collect();
 
@@ -521,8 +555,9 @@ fn a_record_that_may_be_stored_is_not_resent_after_the_window_despite_progress()
 #[tokio::test]
 async fn ready_receipts_are_not_put_off_by_the_end_of_their_tasks_turn() {
     for _ in 0..1_000 {
-        let (result, receipt) = oneshot::channel();
-        result.send(Err(stopped())).expect("the receipt exists");
-        assert!(futures::FutureExt::now_or_never(Receipt(receipt)).is_some());
+        let memory = Arc::new(Semaphore::new(1)).try_acquire_owned().expect("it is free");
+        let (waiter, receipt) = Waiter::single(memory, &mpsc::channel(1).0);
+        waiter.finish(Err(stopped()));
+        assert!(futures::FutureExt::now_or_never(receipt).is_some());
     }
 }

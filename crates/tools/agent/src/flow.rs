@@ -221,7 +221,7 @@ impl Flow {
         while let Some(Submitted { receipts, bytes, batches }) = submitted.recv().await {
             let records = receipts.len();
             for receipt in receipts {
-                receipt.await.map_err(|error| self.rejected(error))?;
+                receipt.unhurried().await.map_err(|error| self.rejected(error))?;
             }
             self.acknowledged_batches.fetch_add(batches, Ordering::Release);
             self.metrics.sent(records, bytes);

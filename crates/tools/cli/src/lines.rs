@@ -24,6 +24,13 @@ fn invalid(message: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, message.into())
 }
 
+impl<R> Lines<io::BufReader<R>> {
+    /// Whether the next [`Lines::read`] certainly waits for no input.
+    pub fn is_ready(&self) -> bool {
+        self.utf16.is_none() && self.input.get_ref().1.buffer().contains(&b'\n')
+    }
+}
+
 impl<R: BufRead> Lines<R> {
     /// Reads the first bytes to find the encoding.
     pub fn new(mut input: R, bytes_max: usize) -> io::Result<Self> {

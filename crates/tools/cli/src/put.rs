@@ -12,14 +12,14 @@ use crate::output::{counted, note, progress};
 use crate::rights::if_allowed;
 use crate::{Connection, Interrupted, stop_on_signal};
 use anabranch_client::proto::RecordDistributionStrategy;
-use anabranch_client::{ErrorKind, Producer, ProducerConfig, Receipt};
+use anabranch_client::{ErrorKind, Producer, ProducerConfig, Receipts};
 use anabranch_types::limits::RECORD_BYTES_MAX;
 use anabranch_types::{InvalidPartitionKey, PartitionKey};
 use anyhow::Context;
 use clap::{Args, ValueEnum};
 use futures::future::OptionFuture;
 use indicatif::ProgressBar;
-use input::{Input, Keys, Line, Place, check_files, is_stdin};
+use input::{Block, Blocks, Input, Keys, Places, check_files, is_stdin};
 use pace::Backlog;
 use std::fmt;
 use std::io::{self, IsTerminal};
@@ -28,7 +28,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use turns::Turns;
 
-/// More receipts than the producer's buffer has records.
+/// More blocks than the producer's buffer has records.
 const RECEIPTS_MAX: usize = 1 << 17;
 /// A longer wait for the buffered records after an interruption is announced.
 const SILENCE_MAX: Duration = Duration::from_millis(500);
@@ -108,7 +108,7 @@ pub(crate) async fn run(args: PutArgs) -> anyhow::Result<()> {
         Some(_) => progress("{wide_bar} {bytes}/{total_bytes}, {msg} written, {eta} left", size),
         None => progress("{spinner} {bytes} read, {msg} written", None),
     };
-    let lines = Input::start(files, format, keys, bytes_max, bar.clone());
+    let blocks = Input::start(files, format, keys, bytes_max, bar.clone());
     let mut config = ProducerConfig::new(&stream);
     config.aggregate = aggregate;
     config.optional_keys = is_auto;
@@ -121,7 +121,7 @@ pub(crate) async fn run(args: PutArgs) -> anyhow::Result<()> {
     };
     let mut failures = Failures::default();
     let result = tokio::select! {
-        result = write(&producer, lines, turns, &bar, &mut failures) => result,
+        result = write(&producer, blocks, turns, &bar, &mut failures) => result,
         never = watching => never,
     };
     bar.finish_and_clear();
@@ -160,30 +160,36 @@ impl fmt::Display for Failures {
 /// Writes lines until the input ends, a line fails or a signal arrives. It then waits for the buffered records.
 async fn write(
     producer: &Producer,
-    mut lines: mpsc::Receiver<Line>,
+    mut blocks: Blocks,
     mut turns: Option<Turns>,
     bar: &ProgressBar,
     failures: &mut Failures,
 ) -> anyhow::Result<()> {
     let stop = stop_on_signal()?;
-    let (issued, mut receipts) = mpsc::channel::<(Place, usize, Receipt)>(RECEIPTS_MAX);
+    let (issued, mut receipts) = mpsc::channel::<(Places, usize, Receipts)>(RECEIPTS_MAX);
     let (backlog, mut space) = watch::channel(Backlog::new());
     let feed = async {
         // Moves the sender into this block, so that the channel closes when the feed ends.
         let issued = issued;
         let mut last = None;
         let all = async {
-            while let Some(line) = lines.recv().await {
-                let (place, mut record, _memory) = line?;
+            while let Some(block) = blocks.recv().await {
+                let Block { mut records, places, cost } = block?;
                 let written = space.wait_for(Backlog::has_space).await?.recently_written();
-                if let Some(turns) = turns.as_mut().filter(|_| record.partition_key.is_empty()) {
-                    turns.set_keys(&mut record, written, producer).await;
+                if let Some(turns) = &mut turns {
+                    turns.set_keys(&mut records, written, producer).await;
                 }
+                let invalid =
+                    records.iter().enumerate().find_map(|(at, record)| Some((at, producer.check(record).err()?)));
+                records.truncate(invalid.as_ref().map_or(usize::MAX, |(at, _)| *at));
+                let invalid = invalid.map(|(at, error)| anyhow::Error::new(error).context(places.of(at)));
+                let end = records.len().checked_sub(1).map(|at| places.of(at));
+
                 let slot = issued.reserve().await?;
-                let cost = pace::cost(&record.data);
                 backlog.send_modify(|backlog| backlog.add(cost));
-                slot.send((place.clone(), cost, producer.put(record).await.with_context(|| place.to_string())?));
-                last = Some(place);
+                slot.send((places, cost, producer.put_all(records).await?));
+                last = end.or(last.take());
+                invalid.map_or(Ok(()), Err)?;
             }
             anyhow::Ok(())
         };
@@ -202,21 +208,16 @@ async fn write(
     };
     let confirm = async {
         let mut first_failure = Ok(());
-        let mut written = 0_u64;
-        bar.set_message(counted(written, "record"));
-        while let Some((place, cost, receipt)) = receipts.recv().await {
-            let result = receipt.await;
-            backlog.send_modify(|backlog| backlog.remove(cost));
-            if let Err(error) = result {
+        let show_progress = || bar.set_message(counted(producer.metrics().records_stored, "record"));
+        show_progress();
+        while let Some((places, cost, block)) = receipts.recv().await {
+            for (at, error) in block.await {
                 stop.cancel();
                 failures.add(error.kind());
-                first_failure = first_failure.and_then(|()| Err(error).context(place));
-                continue;
+                first_failure = first_failure.and_then(|()| Err(error).context(places.of(at)));
             }
-            written += 1;
-            if written.is_multiple_of(256) || receipts.is_empty() {
-                bar.set_message(counted(written, "record"));
-            }
+            backlog.send_modify(|backlog| backlog.remove(cost));
+            show_progress();
         }
         first_failure
     };

@@ -1,8 +1,7 @@
 //! Collects the server's outcome for each entry of a round, and settles the round once it has them all.
 
 use super::Batcher;
-use crate::producer::Stored;
-use crate::producer::lane::{Entry, Outcome, Pending, Round};
+use crate::producer::lane::{Entry, Location, Number, Outcome, Pending, Round};
 use crate::{Error, ErrorKind, latest};
 use anabranch_proto::latest::{ProduceFailed, ProduceResponse, ProduceStoredRange};
 use anabranch_types::{Monotonic, SequenceNumber};
@@ -17,7 +16,7 @@ const OUTSIDE_SHARD: &str = "OutsideShardException";
 enum Verdict {
     Stored {
         shard_id: Arc<str>,
-        sequence_number: Arc<str>,
+        number: Number,
     },
     /// They fail permanently.
     Failed(Error),
@@ -50,7 +49,8 @@ impl<T> Batcher<T> {
         self.follow_shards(&response.shard_starts);
 
         for stored in response.stored {
-            self.set_outcome(stored.number, Outcome::Stored(stored.shard_id.into(), stored.sequence_number.into()));
+            let number = Number::Text(stored.sequence_number.into());
+            self.set_outcome(stored.number, Outcome::Stored(stored.shard_id.into(), number));
         }
         for range in response.stored_ranges {
             self.receive_range(range);
@@ -72,7 +72,7 @@ impl<T> Batcher<T> {
         let mut next = SequenceNumber::parse(&range.first_sequence_number);
         for number in range.numbers {
             let outcome = match &next {
-                Ok(own) => Outcome::Stored(Arc::clone(&shard_id), (*own).into()),
+                Ok(own) => Outcome::Stored(Arc::clone(&shard_id), Number::Parsed(*own)),
                 Err(_) => {
                     Outcome::Failed(Error::new(ErrorKind::Other, "the server returned an invalid sequence number"))
                 }
@@ -134,10 +134,12 @@ impl<T> Batcher<T> {
             }
             let entry = records.by_ref().take(count);
             match self.verdict(outcome) {
-                Verdict::Stored { shard_id, sequence_number } => {
+                Verdict::Stored { shard_id, number } => {
                     self.lanes[index].stored_at = now;
                     self.metrics.last_error.take_if(|_| unwritten.failing_since.is_none());
-                    self.finish_stored(entry, &shard_id, &sequence_number, now);
+                    // The parts of an aggregate share the digits.
+                    let number = if count > 1 { Number::Text(number.into_text()) } else { number };
+                    self.finish_stored(entry, &shard_id, &number, now);
                 }
                 Verdict::Failed(error) => entry.for_each(|pending| self.finish(pending, Err(error.clone()))),
                 Verdict::Retry(error) => {
@@ -162,7 +164,7 @@ impl<T> Batcher<T> {
 
     fn verdict(&self, outcome: Option<Outcome>) -> Verdict {
         match outcome {
-            Some(Outcome::Stored(shard_id, sequence_number)) => Verdict::Stored { shard_id, sequence_number },
+            Some(Outcome::Stored(shard_id, number)) => Verdict::Stored { shard_id, number },
             Some(Outcome::Failed(error)) if error.code() == Some(NUMBER_SETTLED) => Verdict::Renumber,
             Some(Outcome::Failed(error)) if error.code() == Some(OUTSIDE_SHARD) => Verdict::Misrouted,
             Some(Outcome::Failed(error) | Outcome::Unknown(error)) => {
@@ -180,15 +182,14 @@ impl<T> Batcher<T> {
         &mut self,
         entry: impl Iterator<Item = Pending<T>>,
         shard_id: &Arc<str>,
-        sequence_number: &Arc<str>,
+        number: &Number,
         now: Monotonic,
     ) {
         self.stored_at = now;
         self.metrics.kinesis_records_stored += 1;
         for (sub_sequence_number, pending) in (0..).zip(entry) {
             let shard_id = Arc::clone(shard_id);
-            let sequence_number = Arc::clone(sequence_number);
-            self.finish(pending, Ok(Stored { shard_id, sequence_number, sub_sequence_number }));
+            self.finish(pending, Ok(Location { shard_id, number: number.clone(), sub_sequence_number }));
         }
     }
 }

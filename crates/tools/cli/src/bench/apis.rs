@@ -57,7 +57,9 @@ async fn produce(load: Rc<Load>, client: Client, stream: String) {
         let record = UserRecord::new((stamp.number % keys).to_string(), load.records.data(stamp));
         (stamp, producer.put(record).await)
     };
-    let settle = async |(stamp, receipt): (Stamp, Result<Receipt, Error>)| match async { receipt?.await }.await {
+    let settle = async |(stamp, receipt): (Stamp, Result<Receipt, Error>)| match async { receipt?.unhurried().await }
+        .await
+    {
         Ok(_) => load.acknowledge(stamp),
         Err(error) => load.fail(stamp, matches!(error.kind(), ErrorKind::TimedOut | ErrorKind::UnknownOutcome), &error),
     };

@@ -1,6 +1,7 @@
 //! Turns the files of `put` into records.
 
 use super::misread::{self, HEAD_BYTES};
+use super::pace::cost;
 use super::{Format, json};
 use crate::Interrupted;
 use crate::lines::Lines;
@@ -16,12 +17,10 @@ use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fmt, thread};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::mpsc;
 
-/// The lines that are read ahead of the producer.
-const READ_AHEAD_LINES: usize = 4_096;
-/// Their bytes. It exceeds the largest record.
-const READ_AHEAD_BYTES: usize = 12 << 20;
+/// A block ends at this [`cost`], which is a quarter of a second of one shard.
+const BLOCK_COST_MAX: usize = 250;
 
 /// Chooses the partition key of each line.
 pub(super) enum Keys {
@@ -84,7 +83,28 @@ impl fmt::Display for Place {
     }
 }
 
-pub(super) type Line = anyhow::Result<(Place, UserRecord, OwnedSemaphorePermit)>;
+/// The origin of each record of a block.
+#[derive(Default)]
+pub(super) struct Places {
+    name: Arc<str>,
+    lines: Vec<Option<u64>>,
+}
+
+impl Places {
+    pub fn of(&self, index: usize) -> Place {
+        Place(Arc::clone(&self.name), self.lines[index])
+    }
+}
+
+/// Consecutive records of one input. Passing on each one alone would cost more than writing it.
+#[derive(Default)]
+pub(super) struct Block {
+    pub records: Vec<UserRecord>,
+    pub places: Places,
+    pub cost: usize,
+}
+
+pub(super) type Blocks = mpsc::Receiver<anyhow::Result<Block>>;
 
 /// Reads the files on a thread of its own.
 pub(super) struct Input {
@@ -92,26 +112,23 @@ pub(super) struct Input {
     keys: Keys,
     bytes_max: usize,
     bar: ProgressBar,
-    memory: Arc<Semaphore>,
-    lines: mpsc::Sender<Line>,
+    /// That of the current input.
+    name: Arc<str>,
+    block: Block,
+    blocks: mpsc::Sender<anyhow::Result<Block>>,
 }
 
 impl Input {
-    pub fn start(
-        files: Vec<PathBuf>,
-        format: Format,
-        keys: Keys,
-        bytes_max: usize,
-        bar: ProgressBar,
-    ) -> mpsc::Receiver<Line> {
-        let (lines, receiver) = mpsc::channel(READ_AHEAD_LINES);
-        let memory = Arc::new(Semaphore::new(READ_AHEAD_BYTES));
-        let mut input = Input { format, keys, bytes_max, bar, memory, lines };
-        let runtime = tokio::runtime::Handle::current();
+    pub fn start(files: Vec<PathBuf>, format: Format, keys: Keys, bytes_max: usize, bar: ProgressBar) -> Blocks {
+        let (blocks, receiver) = mpsc::channel(2);
+        let mut input = Input { format, keys, bytes_max, bar, name: Arc::default(), block: Block::default(), blocks };
         thread::spawn(move || {
-            let _runtime = runtime.enter();
-            if let Err(error) = files.iter().try_for_each(|path| input.read(path)) {
-                drop(input.lines.blocking_send(Err(error)));
+            let read = |path: &PathBuf| {
+                let result = input.read(path);
+                input.end_block().and(result)
+            };
+            if let Err(error) = files.iter().try_for_each(read) {
+                drop(input.blocks.blocking_send(Err(error)));
             }
         });
         receiver
@@ -123,11 +140,12 @@ impl Input {
         } else {
             (path.to_string_lossy().into(), Box::new(File::open(path).with_context(|| path.display().to_string())?))
         };
+        self.name = Arc::clone(&name);
         let mut input = BufReader::with_capacity(64 << 10, self.bar.wrap_read(input));
         if self.format == Format::File {
             let mut data = Vec::new();
             input.by_ref().take(self.bytes_max as u64 + 1).read_to_end(&mut data).with_context(|| name.to_string())?;
-            return self.send_unpacked(&Place(name, None), None, data.into());
+            return self.send_unpacked(None, None, data.into());
         }
 
         // The first read has whatever a pipe holds now, so a live one is not waited for.
@@ -141,8 +159,11 @@ impl Input {
         let mut has_dropped_field = false;
 
         for number in 1.. {
-            let place = Place(Arc::clone(&name), Some(number));
-            let Some(line) = lines.read().with_context(|| place.to_string())? else { break };
+            if !lines.is_ready() {
+                self.end_block()?;
+            }
+            let place = || Place(Arc::clone(&name), Some(number));
+            let Some(line) = lines.read().with_context(place)? else { break };
             if line.is_empty() || (is_json && line.trim_ascii().is_empty()) {
                 continue;
             }
@@ -151,20 +172,23 @@ impl Input {
             }
             if !has_warned && let Some(warning) = misread::warning(&line) {
                 has_warned = true;
-                self.warn(&place, &warning);
+                self.warn(&place(), &warning);
             }
             if self.format != Format::Json {
-                self.send(place, None, line.into())?;
+                self.send(Some(number), None, line.into())?;
                 continue;
             }
 
-            let (key, data) = json::parse(&line).with_context(|| place.to_string())?;
+            let (key, data) = json::parse(&line).with_context(place)?;
             if !has_dropped_field && let Some(field) = json::foreign_field(&line) {
                 has_dropped_field = true;
                 let remedy = "To store whole lines, omit --input json";
-                self.warn(&place, &format!("only the data is stored, and fields such as {field:?} are not. {remedy}"));
+                self.warn(
+                    &place(),
+                    &format!("only the data is stored, and fields such as {field:?} are not. {remedy}"),
+                );
             }
-            self.send_unpacked(&place, key, data.into())?;
+            self.send_unpacked(Some(number), key, data.into())?;
         }
         Ok(())
     }
@@ -174,26 +198,36 @@ impl Input {
     }
 
     /// Sends the parts of an aggregate as records. Whole, it could land in a shard where KCL drops them.
-    fn send_unpacked(&mut self, place: &Place, key: Option<String>, data: Bytes) -> anyhow::Result<()> {
-        let Some(parts) = unpack_aggregate(&data) else { return self.send(place.clone(), key, data) };
-        parts.into_iter().try_for_each(|part| self.send(place.clone(), Some(part.partition_key.to_string()), part.data))
+    fn send_unpacked(&mut self, line: Option<u64>, key: Option<String>, data: Bytes) -> anyhow::Result<()> {
+        let Some(parts) = unpack_aggregate(&data) else { return self.send(line, key, data) };
+        parts.into_iter().try_for_each(|part| self.send(line, Some(part.partition_key.to_string()), part.data))
     }
 
-    fn send(&mut self, place: Place, key: Option<String>, data: Bytes) -> anyhow::Result<()> {
+    fn send(&mut self, line: Option<u64>, key: Option<String>, data: Bytes) -> anyhow::Result<()> {
+        let place = || Place(Arc::clone(&self.name), line);
         let limit = self.bytes_max;
         anyhow::ensure!(
             data.len() <= limit,
-            "{place}: the data exceeds the stream's maximum record size of {limit} bytes"
+            "{}: the data exceeds the stream's maximum record size of {limit} bytes",
+            place()
         );
-        let memory = Arc::clone(&self.memory).acquire_many_owned(data.len().min(READ_AHEAD_BYTES) as u32);
-        let record = self.keys.record(key, data).with_context(|| place.to_string())?;
-        let line = Ok((place, record, wait(memory)?));
-        Ok(self.lines.blocking_send(line).map_err(|_| Interrupted)?)
-    }
-}
+        let record = self.keys.record(key, data).with_context(place)?;
 
-fn wait<T>(future: impl Future<Output = T>) -> T {
-    tokio::runtime::Handle::current().block_on(future)
+        self.block.cost += cost(&record.data);
+        self.block.records.push(record);
+        self.block.places.lines.push(line);
+        if self.block.cost >= BLOCK_COST_MAX { self.end_block() } else { Ok(()) }
+    }
+
+    fn end_block(&mut self) -> anyhow::Result<()> {
+        if self.block.records.is_empty() {
+            return Ok(());
+        }
+        let next = Block { records: Vec::with_capacity(self.block.records.len()), ..Block::default() };
+        let mut block = std::mem::replace(&mut self.block, next);
+        block.places.name = Arc::clone(&self.name);
+        Ok(self.blocks.blocking_send(Ok(block)).map_err(|_| Interrupted)?)
+    }
 }
 
 pub(super) fn is_stdin(path: &Path) -> bool {

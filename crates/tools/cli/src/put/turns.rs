@@ -48,13 +48,14 @@ impl Turns {
     /// `written` is the cost that the stream has accepted in the last one or two seconds.
     ///
     /// After a reshard, it first flushes `producer`. Otherwise a shard's new key could overtake its old one.
-    pub async fn set_keys(&mut self, record: &mut UserRecord, written: usize, producer: &Producer) {
+    pub async fn set_keys(&mut self, records: &mut [UserRecord], written: usize, producer: &Producer) {
         if self.listed.has_changed().unwrap_or(false) {
             // The receipts report the failures.
             drop(producer.try_flush().await);
             self.windows = self.listed.borrow_and_update().clone();
         }
-        self.take_turn(record, written);
+        let keyless = records.iter_mut().filter(|record| record.partition_key.is_empty());
+        keyless.for_each(|record| self.take_turn(record, written));
     }
 
     fn take_turn(&mut self, record: &mut UserRecord, written: usize) {

@@ -55,7 +55,7 @@ impl Writer for Producer {
 
         let mut errors = Vec::new();
         for receipt in receipts {
-            errors.extend(receipt.await.err().map(|error| error.to_string()));
+            errors.extend(receipt.unhurried().await.err().map(|error| error.to_string()));
         }
         Ok(errors)
     }
