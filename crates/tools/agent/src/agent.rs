@@ -90,7 +90,7 @@ impl Agent {
                     save_wanted: shared.save_wanted,
                     shutdown_timeout: config.shutdown_timeout,
                 };
-                agent.save()?;
+                agent.save(Checkpoints::fold)?;
                 Ok(agent)
             })
             .await?
@@ -122,7 +122,7 @@ impl Agent {
                 never = verify_endpoint(&agent.client) => match never {},
             };
             tasks.shutdown().await;
-            let saved = blocking(move || agent.save()).await?;
+            let saved = blocking(move || agent.save(Checkpoints::fold)).await?;
             result.and(saved.map_err(AgentError::from))
         })
     }
@@ -137,7 +137,7 @@ impl Agent {
             let _ = timeout(CHECKPOINT_INTERVAL - pause, self.save_wanted.notified()).await;
             let agent = Arc::clone(self);
             let started = Instant::now();
-            let result = blocking(move || agent.save()).await?;
+            let result = blocking(move || agent.save(Checkpoints::save)).await?;
             // A large checkpoint or a slow disk must not keep the agent saving all the time.
             pause = (started.elapsed() * 3).clamp(SAVE_PAUSE_MIN, CHECKPOINT_INTERVAL);
             match (&result, failing) {
@@ -149,7 +149,7 @@ impl Agent {
         }
     }
 
-    fn save(&self) -> Result<(), CheckpointError> {
+    fn save(&self, write: fn(&mut Checkpoints) -> Result<(), CheckpointError>) -> Result<(), CheckpointError> {
         let mut checkpoints = self.checkpoints.lock();
         let mut taken = Vec::new();
         for flow in &self.flows {
@@ -158,7 +158,7 @@ impl Agent {
                 taken.push((flow, number));
             }
         }
-        let result = checkpoints.save();
+        let result = write(&mut checkpoints);
         for (flow, number) in taken {
             flow.saved(number, checkpoints.get(&flow.id).filter(|_| result.is_ok()));
         }

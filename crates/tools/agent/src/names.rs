@@ -4,6 +4,7 @@
 //! limits which files are compared by content, and which other files are read.
 
 use regex::Regex;
+use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
 use std::sync::LazyLock;
 
@@ -128,6 +129,30 @@ pub(crate) fn addition(original: &str, name: &str) -> Option<Addition> {
     }
 }
 
+/// Finds the names that a given one extends, without a pass over all of them.
+#[derive(Default)]
+pub(crate) struct Originals {
+    indexes: HashMap<Vec<u8>, Vec<usize>>,
+    lengths: BTreeSet<usize>,
+}
+
+impl Originals {
+    /// `original` is a [`plain`] name.
+    pub fn add(&mut self, original: &str, index: usize) {
+        self.indexes.entry(original.into()).or_default().push(index);
+        self.lengths.insert(original.len());
+    }
+
+    /// The indexes of the originals that become the plain form of `name` by at most one insertion.
+    pub fn of(&self, name: &str) -> BTreeSet<usize> {
+        let name = plain(name).as_bytes();
+        let cuts =
+            self.lengths.range(..=name.len()).flat_map(|length| (0..=*length).map(move |kept| (kept, length - kept)));
+        let shortened = cuts.map(|(start, end)| [&name[..start], &name[name.len() - end..]].concat());
+        shortened.filter_map(|original| self.indexes.get(&original)).flatten().copied().collect()
+    }
+}
+
 /// The form of the names that a rotation gives to a log, learnt from one example.
 #[derive(Debug, Clone)]
 pub(crate) struct Form {
@@ -145,6 +170,11 @@ impl Form {
         shape.contains('#').then(|| Form { prefix: prefix.to_owned(), shape, suffix: suffix.to_owned() })
     }
 
+    /// What all names of this form extend.
+    pub fn common(&self) -> String {
+        [&*self.prefix, &self.suffix].concat()
+    }
+
     pub fn fits(&self, name: &str) -> bool {
         let middle = plain(name).strip_prefix(&self.prefix).and_then(|rest| rest.strip_suffix(&self.suffix));
         middle.is_some_and(|middle| COUNTER.replace_all(middle, "#") == self.shape)
@@ -155,6 +185,24 @@ impl Form {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn the_index_finds_exactly_the_originals_that_a_name_extends(
+            all in prop::collection::vec("[aé1.]{1,3}", 0..20),
+            name in "[aé1.]{1,6}(\\.gz)?",
+        ) {
+            let mut originals = Originals::default();
+            all.iter().enumerate().for_each(|(index, original)| originals.add(original, index));
+            let is_extended = |index: &usize| {
+                let (prefix, _, suffix) = difference(&all[*index], plain(&name));
+                prefix.len() + suffix.len() == all[*index].len()
+            };
+            prop_assert_eq!(originals.of(&name), (0..all.len()).filter(is_extended).collect());
+        }
+    }
 
     #[test]
     fn one_rotated_name_selects_the_other_generations_and_no_other_log() {

@@ -110,6 +110,11 @@ impl Rotation {
         Some(Rotation { key: file.key, origin, directory, form: None, since: saved.modified?, watched })
     }
 
+    /// What the names of all its generations extend.
+    pub fn original(&self) -> String {
+        self.form.as_ref().map_or_else(|| names::plain(&self.origin).to_owned(), Form::common)
+    }
+
     pub fn includes(&self, listed: &Listed, rotation_directory: Option<&Path>) -> bool {
         if listed.stamp.modified < self.since
             || listed.born() < self.since.saturating_sub(OVERLAP_NANOS)

@@ -7,7 +7,7 @@ use super::successor::{COMPARED_BYTES, Successor, derivation, has_input};
 use super::{GRACE, InitialPosition, QUIET, Tracker, UNFINISHED};
 use crate::content::{Content, FileId, Stamp};
 use crate::listing::{Listed, Listing, Scope, list};
-use crate::names::{self, Addition};
+use crate::names::{self, Addition, Originals};
 use crate::pattern::Selection;
 use crate::splitter::{End, State};
 use anabranch_types::Monotonic;
@@ -165,8 +165,15 @@ impl Tracker {
         }
         let available: HashSet<_> = untracked.iter().map(|listed| listed.id).collect();
         self.deferred.retain(|id, _| available.contains(id) || !by_id.contains_key(id));
+        let mut originals = Originals::default();
+        let mut indexed = 0;
         for listed in untracked.iter().filter(|listed| listed.selection != Selection::Other) {
-            unclaimed(listed, self.adopt(listed, now).map(|()| true));
+            for (index, file) in self.files.iter().enumerate().skip(indexed) {
+                originals.add(names::plain(&file.saved.first_name), index);
+                originals.add(names::plain(&file.saved.name), index);
+            }
+            indexed = self.files.len();
+            unclaimed(listed, self.adopt(listed, &originals, now).map(|()| true));
         }
         if !raced {
             self.files.iter_mut().for_each(|file| file.finish_scan(&self.settings, now));
@@ -188,6 +195,8 @@ impl Tracker {
         });
         let shown = self.files.iter().filter_map(|file| Rotation::shown_by(file, listing));
         let rotations: Vec<_> = shown.chain(assumed).collect();
+        let mut originals = Originals::default();
+        rotations.iter().enumerate().for_each(|(index, rotation)| originals.add(&rotation.original(), index));
         let names: HashSet<_> = listing.files.iter().map(|listed| &listed.name).collect();
         for listed in untracked {
             // A matching file can be the live one of its series, unless the log's own name exists.
@@ -195,7 +204,7 @@ impl Tracker {
                 rotation.includes(listed, self.settings.rotation_directory.as_deref())
                     && (listed.selection != Selection::Match || names.contains(&rotation.origin))
             };
-            let found = rotations.iter().find(includes);
+            let found = originals.of(&listed.name).into_iter().map(|index| &rotations[index]).find(includes);
             let deferred = self.deferred.get(&listed.id);
             let origin = found.map(|rotation| &rotation.origin).or_else(|| deferred?.listed.origin.as_ref());
             if listed.selection == Selection::Other && (found.is_some() || deferred.is_some()) {
@@ -211,10 +220,10 @@ impl Tracker {
 
     /// Starts to track a new file, unless a compressor may still write it, or it is a copy whose original is about to
     /// be truncated. The very first scan defers nothing, because the initial position applies only then.
-    fn adopt(&mut self, listed: &Listed, now: Monotonic) -> io::Result<()> {
+    fn adopt(&mut self, listed: &Listed, originals: &Originals, now: Monotonic) -> io::Result<()> {
         let mut content = Content::open(&listed.path, listed.id)?;
         let initial = self.initial.or(self.unfollowed.contains(&listed.id).then_some(self.settings.initial_position));
-        let copy = if initial.is_none() { self.copies_live_file(listed, &mut content)? } else { None };
+        let copy = if initial.is_none() { self.copies_live_file(listed, originals, &mut content)? } else { None };
         if copy.is_some() || (initial.is_none() && content.is_compressed() && !listed.fleeting) {
             let earlier = self.deferred.get(&listed.id);
             let first_seen = earlier.map_or(now, |earlier| earlier.first_seen);
@@ -246,13 +255,21 @@ impl Tracker {
     }
 
     /// If `content` is a prefix of a live file from which its name derives, returns what the name adds.
-    fn copies_live_file(&mut self, listed: &Listed, content: &mut Content) -> io::Result<Option<Addition>> {
+    fn copies_live_file(
+        &mut self,
+        listed: &Listed,
+        originals: &Originals,
+        content: &mut Content,
+    ) -> io::Result<Option<Addition>> {
         let head = content.head()?;
         let size =
             if content.is_compressed() { content.read(0, COMPARED_BYTES)?.len() as u64 } else { content.size()? };
         let tail = content.before(size)?;
-        for file in self.files.iter_mut().filter(|file| !file.saved.rotated) {
-            let Some(addition) = derivation(file, listed) else { continue };
+        let mut candidates = originals.of(&listed.name);
+        candidates.extend(listed.origin.iter().flat_map(|origin| originals.of(origin)));
+        for index in candidates {
+            let file = &mut self.files[index];
+            let Some(addition) = derivation(file, listed).filter(|_| !file.saved.rotated) else { continue };
             let Some(original) = file.open()? else { continue };
             // An original that was truncated during this scan finds its copy in the next one.
             let is_copy =
