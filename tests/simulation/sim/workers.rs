@@ -168,9 +168,7 @@ impl Worker {
                 self.received.insert(lease, last);
             }
             GroupEvent::Records { lease, records, .. } => {
-                if let anabranch_api::ReadRecords::Packed { chunks, .. } = &records
-                    && chunks.list_bytes() < chunks.plain_bytes()
-                {
+                if records.chunks.list_bytes() < records.chunks.plain_bytes() {
                     tracing::info!("a worker received compressed chunks");
                 }
                 self.record_read(lease, &records.unpack().expect("stored chunks expand"));

@@ -13,7 +13,7 @@ use crate::encoding::Encoding;
 use crate::kinesis;
 use anabranch_api::{ApiError, ErrorCode, SubscribeToShardEvent, Subscription};
 use anabranch_http::StreamingBody;
-use anabranch_runtime::{Env, Grant, MemoryBudget};
+use anabranch_runtime::{Env, Grant, MemoryBudget, SLOW_AFTER};
 use anabranch_types::Monotonic;
 use anabranch_types::limits::SUBSCRIPTION_TAKEOVER_AFTER;
 use bytes::Bytes;
@@ -25,13 +25,6 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 pub(crate) const MEDIA_TYPE: &str = "application/vnd.amazon.eventstream";
-
-/// The initial payload capacity of an exception message.
-const EXCEPTION_BYTES: usize = 256;
-
-/// The delay between the last event of a closed shard and the end of its stream. Flink's source loses events that it
-/// has not processed when the stream ends (FLINK-39540). KCL ends the stream itself.
-const SHARD_END_DELAY: Duration = Duration::from_secs(1);
 
 /// The node ends no subscription earlier than this. A new subscription would be rejected until the takeover time, and
 /// Flink's source does not retry after that rejection. The extra second covers clock differences between nodes.
@@ -68,7 +61,8 @@ impl Events {
                 Stage::Opening => (initial_response(events.encoding), Stage::Running),
                 Stage::Running => events.next().await?,
                 Stage::ShardEnded => {
-                    events.env.sleep(SHARD_END_DELAY).await;
+                    // Flink's source loses events that it has not processed when the stream ends (FLINK-39540).
+                    events.env.sleep(SLOW_AFTER).await;
                     return None;
                 }
                 Stage::Over => return None,
@@ -186,7 +180,7 @@ fn exception(encoding: Encoding, error: &ApiError) -> Bytes {
         | ErrorCode::KmsThrottling => error.code.name(),
         _ => "InternalFailureException",
     };
-    let mut message = Message::new(&headers("exception", ":exception-type", name, encoding), EXCEPTION_BYTES);
+    let mut message = Message::new(&headers("exception", ":exception-type", name, encoding), error.message.len());
     kinesis::encode_exception(encoding, &error.message, message.payload());
     message.finish()
 }

@@ -44,8 +44,6 @@ pub struct GrpcLimits {
     pub produce_bytes: u64,
     /// The records that a Produce stream may have pending.
     pub produce_records: u64,
-    /// The data and key bytes in one Follow message. A larger record is sent alone.
-    pub follow_bytes: u64,
 }
 
 impl Default for GrpcLimits {
@@ -56,7 +54,6 @@ impl Default for GrpcLimits {
             public_streams_max: 1_024,
             produce_bytes: 4 << 20,
             produce_records: 10_000,
-            follow_bytes: 256 << 10,
         }
     }
 }

@@ -102,19 +102,28 @@ where
     Response::new(response_stream(waiting, ended))
 }
 
-/// [`open`] for a call that sends records. It may read for days, so its trace shows only the beginning.
-pub(crate) fn open_reader<T, Run>(
+/// [`open`] for a call that sends `messages` of records. It may read for days, so its trace shows only the beginning.
+pub(crate) fn open_reader<T: Send + 'static>(
     call: &Call,
     permit: Permit,
     name: &'static str,
-    run: impl FnOnce(mpsc::Sender<T>) -> Run,
-) -> Response<ResponseStream<T>>
-where
-    T: Send + 'static,
-    Run: Future<Output = Result<(), Status>> + Send + 'static,
-{
+    messages: impl Stream<Item = Result<T, CallError>> + Send + 'static,
+) -> ResponseStream<T> {
+    call.bytes.release_all();
     trace_only_first_reads();
-    open(call, permit, name, run)
+    let sender = call.clone();
+    open(call, permit, name, |queue| async move {
+        // It takes the next message only once the last is queued.
+        let sending = async {
+            let mut messages = pin!(messages);
+            while let Some(message) = messages.try_next().await.map_err(|error| error.to_status())?
+                && queue.send(message).await.is_ok()
+            {}
+            Ok(())
+        };
+        while_open(&sender, &queue, sending).await?.unwrap_or(Ok(()))
+    })
+    .into_inner()
 }
 
 /// [`open_reader`] for `messages` that tonic encodes. Each grant passes to the chunk that holds its message.
@@ -124,35 +133,12 @@ pub(crate) fn open_encoded<T: Send + 'static>(
     name: &'static str,
     messages: impl Stream<Item = Result<(T, Option<Grant>), CallError>> + Send + 'static,
 ) -> Response<ResponseStream<T>> {
-    let sender = call.clone();
-    let run = |queue| async move { send_all(&sender, messages, &queue).await };
     let memory = call.bytes.clone();
     let pass_grant = move |(message, grant)| {
         memory.send_next_with(grant);
         message
     };
-    open_reader(call, permit, name, run).map(|messages| messages.map_ok(pass_grant).boxed())
-}
-
-/// Queues `messages` until they end or the client is gone. It takes the next one only once the last is queued.
-///
-/// # Errors
-/// The final status after an error in `messages`, and those of [`while_open`].
-pub(crate) async fn send_all<T>(
-    call: &Call,
-    messages: impl Stream<Item = Result<T, CallError>>,
-    queue: &mpsc::Sender<T>,
-) -> Result<(), Status> {
-    let sending = async {
-        let mut messages = pin!(messages);
-        while let Some(message) = messages.try_next().await.map_err(|error| error.to_status())? {
-            if queue.send(message).await.is_err() {
-                break;
-            }
-        }
-        Ok(())
-    };
-    while_open(call, queue, sending).await?.unwrap_or(Ok(()))
+    Response::new(open_reader(call, permit, name, messages).map_ok(pass_grant).boxed())
 }
 
 /// Yields the messages and then the status. A task that ends without a status was aborted by a drain.

@@ -22,6 +22,7 @@ pub mod planted;
 mod pool;
 mod progress;
 mod random;
+mod read_times;
 mod socket;
 mod tasks;
 mod timeline;
@@ -37,11 +38,12 @@ pub use disk_space::DiskSpace;
 pub use env::Env;
 pub use memory::{
     BudgetExhausted, Charge, ClientWait, Grant, MemoryBudget, MemoryUse, Outflow, PAGE_BYTES_MIN, ReceiveBuffer,
-    SLOW_AFTER, UNADMITTED_BYTES_MAX, UNCHARGED_BYTES_MAX, charge_ahead, response_cost,
+    UNADMITTED_BYTES_MAX, UNCHARGED_BYTES_MAX, charge_ahead, response_cost,
 };
 pub use pool::{Holder, Holding, Pool, PoolReport, PoolUnit, Pools, Pressure, PressureKind, Share, leaves_room};
 pub use progress::{BUFFER_DRAIN_MAX, Progress, Stalled, TRANSFER_BYTES_PER_SECOND_MIN, transfer_time};
 pub use random::{OsRandom, Random, SeededRandom};
+pub use read_times::{MOMENT, SLOW_AFTER, STALLED_AFTER};
 pub use socket::send_promptly;
 pub use tasks::{FailureCause, OnFailure, Stragglers, TASK_SPAN_TARGET, TaskFailure, TaskGroup, TaskOutcome};
 pub use timeline::{ExpiryDelay, GAP_TOLERATED, Gap, PROVEN_AFTER, Timeline};

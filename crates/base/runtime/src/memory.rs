@@ -11,12 +11,13 @@ mod outflow;
 mod receive_buffer;
 
 pub use admission::UNADMITTED_BYTES_MAX;
-pub use eviction::{ClientWait, SLOW_AFTER};
+pub use eviction::ClientWait;
 pub use grant::{Grant, PAGE_BYTES_MIN, response_cost};
 pub use outflow::Outflow;
 pub use receive_buffer::ReceiveBuffer;
 
 use crate::pool::{Class, Pool, Pressure, PressureKind, Share};
+use crate::read_times::SLOW_AFTER;
 use anabranch_types::Holder;
 use bytes::Bytes;
 use eviction::{Transfers, Urgency};

@@ -5,8 +5,7 @@ use tokio::net::TcpStream;
 
 /// The bytes that may wait in a socket. The kernel's default is megabytes, behind which a ping would queue, and which
 /// would hide a reader that has stopped.
-#[cfg(target_os = "linux")]
-const UNSENT_BYTES_MAX: u32 = 128 << 10;
+pub(crate) const UNSENT_BYTES_MAX: usize = 128 << 10;
 
 /// Makes `stream` send at once, and hold few unsent bytes.
 ///
@@ -15,7 +14,7 @@ const UNSENT_BYTES_MAX: u32 = 128 << 10;
 pub fn send_promptly(stream: &TcpStream) -> io::Result<()> {
     // Some sandboxes lack this option, and only latency depends on it.
     #[cfg(target_os = "linux")]
-    if let Err(error) = socket2::SockRef::from(stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX) {
+    if let Err(error) = socket2::SockRef::from(stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX as u32) {
         tracing::debug!(%error, "cannot limit the unsent bytes of a socket");
     }
     stream.set_nodelay(true)

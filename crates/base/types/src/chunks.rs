@@ -67,6 +67,8 @@ struct Summary {
     plain_bytes: usize,
     has_encrypted: bool,
     has_compressed: bool,
+    /// Whether its records are stored encrypted. The layout does not show that, so it holds for all of a list or none.
+    is_decrypted: bool,
 }
 
 impl Summary {
@@ -80,6 +82,7 @@ impl Summary {
             plain_bytes: earlier.plain_bytes.saturating_add(self.plain_bytes),
             has_encrypted: earlier.has_encrypted || self.has_encrypted,
             has_compressed: earlier.has_compressed || self.has_compressed,
+            is_decrypted: self.is_decrypted,
         }
     }
 }
@@ -161,6 +164,17 @@ impl ChunkList {
         self.summary.last
     }
 
+    /// Whether [`ChunksBuilder::push_decrypted`] has decrypted its records.
+    pub fn is_decrypted(&self) -> bool {
+        self.summary.is_decrypted
+    }
+
+    pub fn chunks(&self) -> impl Iterator<Item = CheckedChunk<'_>> {
+        let mut rest = &self.bytes[..];
+        let next = move || (!rest.is_empty()).then(|| CheckedChunk::read(&mut rest));
+        std::iter::from_fn(next).map(|chunk| chunk.expect("a list is checked when it is created"))
+    }
+
     /// Unpacks the records, each as slices of the expanded list.
     ///
     /// # Errors
@@ -197,6 +211,21 @@ impl Chunks {
 
     pub fn into_lists(self) -> Vec<ChunkList> {
         self.0
+    }
+
+    pub fn lists(&self) -> &[ChunkList] {
+        &self.0
+    }
+
+    /// Splits off the first list, and those that fit with it in `plain_bytes`. `None` if that would be all.
+    pub fn split_off_first(&mut self, plain_bytes: usize) -> Option<Chunks> {
+        let mut bytes = 0;
+        let beyond = self.0.iter().position(|list| {
+            bytes += list.plain_bytes();
+            bytes > plain_bytes
+        });
+        let count = beyond?.max(1);
+        (count < self.0.len()).then(|| Chunks(self.0.drain(..count).collect()))
     }
 
     /// The number of records.

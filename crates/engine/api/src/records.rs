@@ -78,7 +78,7 @@ impl GetRecordsOutput<ReadRecords> {
     /// # Errors
     /// As [`ReadRecords::unpack`].
     pub fn unpack(mut self) -> Result<GetRecordsOutput, ApiError> {
-        let records = std::mem::replace(&mut self.records, ReadRecords::Unpacked(Vec::new())).unpack()?;
+        let records = ReadRecords { chunks: std::mem::take(&mut self.records.chunks), ..self.records }.unpack()?;
         Ok(self.map_records(|_| records))
     }
 }
@@ -90,15 +90,12 @@ impl<R> GetRecordsOutput<R> {
     }
 }
 
-/// The records of a read, in the form that was cheapest to return.
+/// The records of a read, in their chunks. These may be compressed, but not encrypted.
 #[derive(Debug, Clone)]
-pub enum ReadRecords {
-    /// Unencrypted records in their chunks, which may be compressed, and the shard's part of their sequence numbers.
-    Packed {
-        epoch: ShardEpoch,
-        chunks: Chunks,
-    },
-    Unpacked(Vec<Record>),
+pub struct ReadRecords {
+    /// The shard's part of their sequence numbers.
+    pub epoch: ShardEpoch,
+    pub chunks: Chunks,
 }
 
 impl From<InvalidChunk> for ApiError {
@@ -111,50 +108,36 @@ impl ReadRecords {
     /// # Errors
     /// `InternalFailure` if a compressed chunk is invalid.
     pub fn unpack(self) -> Result<Vec<Record>, ApiError> {
-        let (epoch, chunks) = match self {
-            ReadRecords::Packed { epoch, chunks } => (epoch, chunks),
-            ReadRecords::Unpacked(records) => return Ok(records),
-        };
-        let mut records = Vec::with_capacity(chunks.len());
-        records.extend(chunks.into_records()?.map(|record| Record {
-            sequence_number: SequenceNumber::of_record(epoch, record.counter, record.arrival),
-            arrival: record.arrival,
-            data: record.data,
-            partition_key: record.partition_key.expect("packed records are plain"),
-            is_encrypted: false,
-        }));
+        let mut records = Vec::with_capacity(self.len());
+        for list in self.chunks.into_lists() {
+            let is_encrypted = list.is_decrypted();
+            records.extend(list.into_records()?.map(|record| Record {
+                sequence_number: SequenceNumber::of_record(self.epoch, record.counter, record.arrival),
+                arrival: record.arrival,
+                data: record.data,
+                partition_key: record.partition_key.expect("the records of a read are decrypted"),
+                is_encrypted,
+            }));
+        }
         Ok(records)
     }
 
     pub fn len(&self) -> usize {
-        match self {
-            ReadRecords::Packed { chunks, .. } => chunks.len(),
-            ReadRecords::Unpacked(records) => records.len(),
-        }
+        self.chunks.len()
     }
 
     pub fn is_empty(&self) -> bool {
-        self.last().is_none()
+        self.chunks.is_empty()
     }
 
     /// The position of the first record.
     pub fn first(&self) -> Option<RecordMark> {
-        match self {
-            ReadRecords::Packed { chunks, .. } => chunks.first(),
-            ReadRecords::Unpacked(records) => records
-                .first()
-                .map(|first| RecordMark { counter: first.sequence_number.counter, arrival: first.arrival }),
-        }
+        self.chunks.first()
     }
 
     /// The sequence number of the last record.
     pub fn last(&self) -> Option<SequenceNumber> {
-        match self {
-            ReadRecords::Packed { epoch, chunks } => {
-                chunks.last().map(|last| SequenceNumber::of_record(*epoch, last.counter, last.arrival))
-            }
-            ReadRecords::Unpacked(records) => records.last().map(|record| record.sequence_number),
-        }
+        self.chunks.last().map(|last| SequenceNumber::of_record(self.epoch, last.counter, last.arrival))
     }
 }
 

@@ -206,9 +206,8 @@ fn pages_from(read: Arc<Respond<GetRecords, GetRecordsOutput>>, iterator: ShardI
 }
 
 fn pack(records: Vec<Record>) -> ReadRecords {
-    let Some(epoch) = records.first().map(|first| first.sequence_number.epoch) else {
-        return ReadRecords::Unpacked(records);
-    };
+    let unused = anabranch_types::ShardEpoch { created_s: 0, shard: anabranch_types::ShardId(0) };
+    let epoch = records.first().map_or(unused, |first| first.sequence_number.epoch);
     let stored = records.into_iter().map(|Record { sequence_number, arrival, data, partition_key, .. }| {
         anabranch_types::RecordOut {
             counter: sequence_number.counter,
@@ -217,7 +216,7 @@ fn pack(records: Vec<Record>) -> ReadRecords {
             data,
         }
     });
-    ReadRecords::Packed { epoch, chunks: stored.collect() }
+    ReadRecords { epoch, chunks: stored.collect() }
 }
 
 /// A subscription that delivers `events` and then waits forever. `Ok(None)` ends it.

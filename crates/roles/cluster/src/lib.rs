@@ -43,7 +43,7 @@ pub use membership::reconcile_members;
 pub use node_identity::NodeIdentity;
 pub use rate_window::RateWindow;
 pub use roles::backup::{Adoption, BackupCall, ChunkPage, ReadablePage, TierPart, TierRead, TierSpan, pack, unpack};
-pub use roles::feed::{FEED_CHECK_INTERVAL, FeedId, FeedPage, FeedPoll, FeedReply, MemberId};
+pub use roles::feed::{FeedId, FeedPage, FeedPoll, FeedReply, LEADER_CHECK_INTERVAL, MemberId, QUICK_REPLY_BYTES};
 pub use roles::joining::{JoinNode, JoinReply, JoinRequest, Welcome};
 pub use roles::metadata::{CreateStreamReply, MetadataNode, propose};
 pub use roles::recovery::{CatalogPosition, Fact, RecoveryNode, ReplicaFacts, Survivor, UnknownFolder};

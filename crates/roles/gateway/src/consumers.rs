@@ -11,7 +11,7 @@ mod spacing;
 mod subscribe_to_shard;
 mod subscription;
 
-pub(crate) use cursor::{Batch, Cursor, Failure, RETRY_PAUSE, Reader};
+pub(crate) use cursor::{Batch, Cursor, Failure, Reader};
 pub(crate) use feed::Feeds;
 pub(crate) use follow::follow;
 pub(crate) use granted::{Waits, memory_of, read_granted};

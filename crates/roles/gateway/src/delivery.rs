@@ -180,7 +180,15 @@ impl ChannelHandle {
                 break;
             }
             let after = record.counter.next();
-            match decrypt_prefix(&self.gateway, self.map.stream.uid, shard, Some(holder.clone()), vec![record]).await {
+            match decrypt_prefix(
+                &self.gateway,
+                self.map.stream.uid,
+                shard,
+                Some(holder.clone()),
+                [record].into_iter().collect(),
+            )
+            .await
+            {
                 Ok((_, Some(error))) if error.code != ErrorCode::ServiceUnavailable => {
                     skipped = Some((ChannelRead::Skipped { counted }, after))
                 }

@@ -2,15 +2,13 @@
 
 use crate::gateway::Gateway;
 use anabranch_catalog::StreamMap;
-use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest, StorageNode};
+use anabranch_cluster::{Attempt, NodeError, QUICK_REPLY_BYTES, ReadReply, ReadRequest, StorageNode};
 use anabranch_types::Monotonic;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// A long poll that does not wait at all would be charged as a GetRecords call.
 pub(crate) const WAIT_MIN: Duration = Duration::from_millis(1);
-/// A retry requests at most this much, because the timeout may have been caused by a congested network.
-const RETRY_BYTES_MAX: u64 = 1 << 20;
 
 impl Gateway {
     /// Passes `read` to `operation` with the shard's current group. The leader may hold it for `read.wait_max`.
@@ -43,8 +41,9 @@ impl Gateway {
     ) -> Result<ReadReply, NodeError> {
         let reply = self.call_shard(read, deadline, |node, read| {
             let wait_max = read.wait_max.min(self.time_left(waits_until).max(WAIT_MIN));
+            // A congested network may have caused the timeout.
             let bytes_max =
-                if read.attempt == Attempt::First { read.bytes_max } else { read.bytes_max.min(RETRY_BYTES_MAX) };
+                if read.attempt == Attempt::First { read.bytes_max } else { read.bytes_max.min(QUICK_REPLY_BYTES) };
             self.router.read(node, ReadRequest { bytes_max, wait_max, ..read })
         });
         reply.await

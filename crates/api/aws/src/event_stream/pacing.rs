@@ -10,6 +10,7 @@
 
 use super::DURATION_MIN;
 use anabranch_api::SubscribeToShardEvent;
+use anabranch_runtime::SLOW_AFTER;
 use http::HeaderMap;
 use http::header::USER_AGENT;
 use std::time::Duration;
@@ -22,8 +23,6 @@ const KCL_AGENT: &str = "amazon-kinesis-client-library-java";
 const SMALL_EVENTS_MAX: u32 = 30;
 /// Only a few larger messages fit in the transport's buffers.
 const SMALL_BYTES: usize = 256 << 10;
-/// A backlog can come in short pages, and must not wait between them.
-const BACKLOG_MILLIS: u64 = 1_000;
 
 /// The state of one paced subscription.
 pub(crate) struct Pacing {
@@ -40,8 +39,9 @@ impl Pacing {
     }
 
     /// Whether a short message of `event` counts as small. Heartbeats do not, so a quiet shard keeps its subscription.
+    /// Nor does a backlog, which can come in short pages.
     pub(super) fn applies_to(event: &SubscribeToShardEvent) -> bool {
-        !event.records.is_empty() && event.millis_behind_latest < BACKLOG_MILLIS
+        !event.records.is_empty() && Duration::from_millis(event.millis_behind_latest) < SLOW_AFTER
     }
 
     pub(super) fn count(&mut self, message_bytes: usize) {

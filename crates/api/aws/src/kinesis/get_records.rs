@@ -7,8 +7,21 @@ use super::input::{count, stream_arn};
 use super::{Call, Output, dry_run};
 use crate::encoding::Encoding;
 use crate::model::Fields;
-use anabranch_api::{ApiError, DryRun, GetRecords, ShardIterator};
+use anabranch_api::{ApiError, DryRun, GetRecords, Record, ShardIterator};
 use anabranch_runtime::Grant;
+
+/// The member names, a sequence number, a time and an encryption type of one record. A response's own members need less.
+const FRAME_BYTES: usize = 184;
+
+/// The size of a response or an event. It is slightly too large, unless there are child shards or keys that need escaping.
+pub(super) fn encoded_bytes(encoding: Encoding, records: &[Record], next: Option<&ShardIterator>) -> usize {
+    let data = |record: &Record| match encoding {
+        Encoding::Json => base64_simd::STANDARD.encoded_length(record.data.len()),
+        Encoding::Cbor => record.data.len(),
+    };
+    let records: usize = records.iter().map(|record| FRAME_BYTES + data(record) + record.partition_key.len()).sum();
+    FRAME_BYTES + records + next.map_or(0, |iterator| iterator.0.len())
+}
 
 pub(super) async fn serve(call: Call<'_>, fields: Fields) -> Result<Output, ApiError> {
     if dry_run::is_requested(&fields) {

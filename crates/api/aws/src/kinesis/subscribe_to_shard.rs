@@ -47,10 +47,7 @@ impl EventEncoder {
 
     /// The expected payload size. It is slightly too large, unless there are child shards or keys that need escaping.
     pub(crate) fn bytes(&self) -> usize {
-        match self.encoding {
-            Encoding::Json => json::event_bytes(&self.event),
-            Encoding::Cbor => cbor::event_bytes(&self.event),
-        }
+        super::get_records::encoded_bytes(self.encoding, &self.event.records, None)
     }
 
     /// Appends the payload. At the end of a shard it omits the continuation, although the model requires it, because

@@ -3,7 +3,7 @@
 use crate::framing::PREFIX_BYTES;
 use crate::streaming::ResponseStream;
 use anabranch_proto::latest::FollowResponse;
-use anabranch_runtime::Grant;
+use anabranch_runtime::{Grant, PAGE_BYTES_MIN};
 use bytes::{BufMut, Bytes};
 use futures::{StreamExt, stream};
 use http::HeaderMap;
@@ -11,17 +11,13 @@ use http_body_util::StreamBody;
 use hyper::body::Frame;
 use parking_lot::Mutex;
 use prost::Message as _;
-use prost::encoding::{WireType, encode_key, encode_varint};
+use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, key_len};
 use std::sync::Arc;
 use tonic::body::Body;
 use tonic::{Response, Status};
 
 /// The number of the field `FollowResponse.chunks`.
 const CHUNKS_FIELD: u32 = 4;
-/// The key and the length of that field.
-const FIELD_HEAD_BYTES_MAX: usize = 6;
-/// A message with fewer bytes of chunks is copied into one frame. That costs less than a write for each list.
-const COPIED_BYTES_MAX: usize = 16 << 10;
 
 /// A `FollowResponse` whose `chunks` are still in separate buffers.
 pub(crate) struct Message {
@@ -36,8 +32,10 @@ impl Message {
     fn into_frames(self) -> Vec<Bytes> {
         let Message { fields, mut lists, grant } = self;
         let chunks_bytes: usize = lists.iter().map(Bytes::len).sum();
-        let copied_bytes = if chunks_bytes <= COPIED_BYTES_MAX { chunks_bytes } else { 0 };
-        let mut head = Vec::with_capacity(PREFIX_BYTES + fields.encoded_len() + FIELD_HEAD_BYTES_MAX + copied_bytes);
+        // Copying a small message into one frame costs less than a write for each list.
+        let copied_bytes = if chunks_bytes <= PAGE_BYTES_MIN { chunks_bytes } else { 0 };
+        let field_head_bytes = key_len(CHUNKS_FIELD) + encoded_len_varint(chunks_bytes as u64);
+        let mut head = Vec::with_capacity(PREFIX_BYTES + fields.encoded_len() + field_head_bytes + copied_bytes);
         head.put_bytes(0, PREFIX_BYTES);
         fields.encode(&mut head).expect("a vector grows");
         if chunks_bytes > 0 {

@@ -43,7 +43,6 @@ pub(super) async fn consume(call: &Call, request: Request<ConsumeRequest>) -> St
         request.max_records = u32::MAX;
     }
     let events = join(call, request).await.map_err(|error| error.to_status())?;
-    call.bytes.release_all();
     let accepts_compressed = call.accepts_compressed;
     let messages = events.map(move |event| {
         let mut event = event?;

@@ -68,7 +68,6 @@ pub(super) async fn subscribe_to_shard(
     // Acquire the permit first, because subscribing ends the consumer's running subscription.
     let permit = streaming::admit_shard_read(call)?;
     let subscription = subscribe(call, request.into_inner()).await.map_err(|error| error.to_status())?;
-    call.bytes.release_all();
     let events = futures::stream::try_unfold(subscription, |mut subscription| async move {
         Ok(subscription.next_event().await?.map(|event| (event_out(event), subscription)))
     });

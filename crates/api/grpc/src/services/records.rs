@@ -108,9 +108,6 @@ pub(super) async fn produce(call: &Call, request: Request<Streaming<ProduceReque
 pub(super) async fn follow(call: &Call, request: Request<FollowRequest>) -> StreamResult<FollowResponse> {
     let permit = streaming::admit_shard_read(call)?;
     let is_packed = request.metadata().contains_key("anabranch-packed");
-    let pages = follow::begin(call, request.into_inner()).await.map_err(|error| error.to_status())?;
-    call.bytes.release_all();
-    let run = |messages| follow::run(call.clone(), pages, is_packed, messages);
-    let messages = streaming::open_reader(call, permit, "grpc_follow", run).into_inner();
-    Ok(follow::FollowBody::response(messages))
+    let messages = follow::begin(call, request.into_inner(), is_packed).await.map_err(|error| error.to_status())?;
+    Ok(follow::FollowBody::response(streaming::open_reader(call, permit, "grpc_follow", messages)))
 }

@@ -5,7 +5,7 @@ use crate::errors::{CallError, error_message};
 use anabranch_api::group_limits::{LEASE_TIMES, WORKER_NAME_BYTES_MAX};
 use anabranch_api::{
     Checkpoint, Consume, Epoch, ExpiryGap, GroupDescription, GroupEvent, GroupSelector, GroupStart, GroupSummary,
-    GroupUpdate, LeaseId, ReadRecords, Release, ShardProgress, StreamSelector,
+    GroupUpdate, LeaseId, Release, ShardProgress, StreamSelector,
 };
 use anabranch_proto::latest::consume_response::{Event, Granted, Heartbeat, Records, Trimmed, Unreadable};
 use anabranch_proto::latest::group_start::At;
@@ -123,8 +123,7 @@ pub(crate) fn event_out(
             Event::Granted(Granted { lease: Some(out(lease)), generation, checkpoint })
         }
         GroupEvent::Records { lease, records, millis_behind_latest, .. } => {
-            let is_too_dense = matches!(&records, ReadRecords::Packed { chunks, .. }
-                if chunks.plain_bytes() > chunks.list_bytes() * COMPRESSION_RATIO_MAX);
+            let is_too_dense = records.chunks.plain_bytes() > records.chunks.list_bytes() * COMPRESSION_RATIO_MAX;
             let (records, packed) = records_out(records, accepts_compressed && !is_too_dense)?;
             Event::Records(Records { lease: Some(out(lease)), records, millis_behind_latest, packed })
         }

@@ -15,14 +15,12 @@ pub(crate) fn records_out(
     records: ReadRecords,
     may_pack: bool,
 ) -> Result<(Vec<proto::Record>, Option<proto::PackedRecords>), ApiError> {
-    Ok(match records {
-        ReadRecords::Packed { epoch, chunks } if may_pack && !chunks.is_empty() => {
-            let chunks = chunks.into_lists().iter().map(|list| list.bytes().clone()).collect();
-            let sequence_number_base = SequenceNumber::base(epoch).to_string();
-            (Vec::new(), Some(proto::PackedRecords { chunks, sequence_number_base }))
-        }
-        records => (records.unpack()?.into_iter().map(record_out).collect(), None),
-    })
+    if !may_pack || records.is_empty() {
+        return Ok((records.unpack()?.into_iter().map(record_out).collect(), None));
+    }
+    let chunks = records.chunks.into_lists().iter().map(|list| list.bytes().clone()).collect();
+    let sequence_number_base = SequenceNumber::base(records.epoch).to_string();
+    Ok((Vec::new(), Some(proto::PackedRecords { chunks, sequence_number_base })))
 }
 
 /// Reads a record to write. It rejects more than 10 MiB, and the backend checks the stream's own limit.

@@ -1,10 +1,8 @@
 //! Follow: wake-ups, flow control and endings.
 
 use crate::fake::{child, number, record};
-use crate::harness::{Harness, account, details, orders};
+use crate::harness::{Harness, details, orders};
 use anabranch_api::{ApiError, ErrorCode, GetRecords, GetRecordsOutput, ReadRecords, Record, ShardIterator};
-use anabranch_grpc_api::{GrpcLimits, GrpcOptions};
-use anabranch_http::Verification;
 use anabranch_proto::v1::records_client::RecordsClient;
 use anabranch_proto::v1::starting_position::{Here, Start};
 use anabranch_proto::v1::*;
@@ -162,10 +160,9 @@ async fn a_follower_that_does_not_read_stalls_only_itself() {
 
 #[tokio::test(start_paused = true)]
 async fn a_page_is_sent_in_messages_of_which_only_the_last_is_at_the_tip() {
-    let limits = GrpcLimits { follow_bytes: 20, ..GrpcLimits::default() };
-    let harness = Harness::with(GrpcOptions { limits, ..GrpcOptions::new(account(), Verification::FormOnly) });
+    let harness = Harness::open();
     let shard = Shard::of(&harness);
-    let large = "x".repeat(30);
+    let large = "x".repeat(300_000);
     let expected = [vec!["first"], vec![large.as_str()], vec!["a", "b"], vec![large.as_str()]];
     expected.iter().flatten().for_each(|text| shard.write(text));
     shard.close();
@@ -216,7 +213,7 @@ async fn a_packed_stream_has_all_records_in_bounded_messages_and_ends_with_the_c
         assert!(message.records.is_empty() && message.chunks.len() <= 256 << 10, "{}", message.chunks.len());
         let epoch = SequenceNumber::parse(&message.sequence_number_base).expect("a number").epoch;
         let chunks = Chunks::from_lists(vec![ChunkList::parse(message.chunks).expect("well formed")]);
-        read.extend(ReadRecords::Packed { epoch, chunks }.unpack().expect("well formed"));
+        read.extend(ReadRecords { epoch, chunks }.unpack().expect("well formed"));
         let is_last = read.len() == texts.len();
         assert_eq!((message.millis_behind_latest == 0, !message.child_shards.is_empty()), (is_last, is_last));
     }

@@ -3,6 +3,7 @@
 
 use super::{Charge, MemoryBudget, Outflow};
 use crate::pool::{Accounts, Class, Holding, PressureKind};
+use crate::read_times::{SLOW_AFTER, STALLED_AFTER};
 use anabranch_types::Holder;
 use parking_lot::{Mutex, MutexGuard};
 use std::cmp::Reverse;
@@ -14,11 +15,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// The grace period before a client's memory can be reclaimed. The largest request or response takes about this long on
-/// a typical network.
-pub const SLOW_AFTER: Duration = Duration::from_secs(1);
-/// A transfer has stalled after this long. It then yields even if no request waits for its memory.
-pub(super) const STALLED_AFTER: Duration = Duration::from_secs(5);
 /// The budget divided by this is the reserve, which stalled transfers leave to the others.
 const RESERVE_DIVISOR: usize = 8;
 /// An account's oldest requests that are still arriving are reclaimed last, up to the budget divided by this. Otherwise

@@ -4,17 +4,16 @@
 //! page, as far as there is room without a wait. A read never waits while it holds a grant, so grants cannot deadlock.
 
 use super::{
-    BudgetExhausted, Charge, ClientWait, Held, LIGHT_BYTES, MemoryBudget, Outflow, SLOW_AFTER, UNCHARGED_BYTES_MAX,
-    nagging,
+    BudgetExhausted, Charge, ClientWait, Held, LIGHT_BYTES, MemoryBudget, Outflow, UNCHARGED_BYTES_MAX, nagging,
 };
 use crate::pool::{Class, Pool, PressureKind, Share};
+use crate::read_times::{MOMENT, SLOW_AFTER};
 use anabranch_types::{Chunks, Holder};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -23,8 +22,6 @@ pub const PAGE_BYTES_MIN: usize = 16 << 10;
 /// A poll is small up to the room for large pages divided by this. By default that is a page of half a MiB, which is what
 /// a shard returns in one of its five calls per second.
 const POLL_DIVISOR: usize = 72;
-/// A page from another node stays reserved for this long, so that a silent leader holds up no other shard.
-const RESERVED_FOR: Duration = Duration::from_millis(250);
 
 tokio::task_local! {
     static CURRENT: Grant;
@@ -201,9 +198,10 @@ impl Grant {
         }
     }
 
-    /// Awaits the `reply` of another node. If that is late, the page is charged only when it arrives.
+    /// Awaits the `reply` of another node. If that is late, the page is charged only when it arrives, so that a silent
+    /// leader holds up no other shard.
     pub async fn awaiting<T>(&self, mut reply: impl Future<Output = T> + Unpin) -> T {
-        if let Ok(reply) = timeout(RESERVED_FOR, &mut reply).await {
+        if let Ok(reply) = timeout(MOMENT, &mut reply).await {
             return reply;
         }
         let needed = self.0.lock().needed;

@@ -1,14 +1,13 @@
 //! Shows whether a client is reading its response. The kernel holds few unsent bytes, so the socket's writes show that.
 
-use crate::progress::{BUFFER_DRAIN_MAX, TRANSFER_BYTES_PER_SECOND_MIN};
+use crate::progress::{BUFFER_DRAIN_MAX, TRANSFER_BYTES_PER_SECOND_MIN, transfer_time};
+use crate::read_times::STALLED_AFTER;
+use crate::socket::UNSENT_BYTES_MAX;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-
-/// A socket accepts up to 128 KiB at a time, which take this long at the minimum rate.
-pub(super) const PAUSE_MAX: Duration = Duration::from_secs(8);
 
 /// The way from one call to its client. Clones share it.
 #[derive(Debug, Clone)]
@@ -61,8 +60,9 @@ impl Outflow {
     pub fn connection_wrote(&self, bytes: usize) {
         let now = Instant::now();
         let earned = Duration::from_secs(bytes as u64) / TRANSFER_BYTES_PER_SECOND_MIN;
+        let next_write_by = now + transfer_time(UNSENT_BYTES_MAX);
         let mut socket = self.0.socket.lock();
-        *socket = Socket { moves_until: (now.max(socket.moves_until) + earned).min(now + PAUSE_MAX), is_full: false };
+        *socket = Socket { moves_until: (now.max(socket.moves_until) + earned).min(next_write_by), is_full: false };
         *self.0.wrote_at.lock() = now;
     }
 
@@ -78,7 +78,7 @@ impl Outflow {
 
     /// Lets the call count as moving for some seconds, because its client has shown that it is alive and at work.
     pub fn excuse(&self) {
-        *self.0.excused_until.lock() = Instant::now() + PAUSE_MAX;
+        *self.0.excused_until.lock() = Instant::now() + STALLED_AFTER;
     }
 
     /// Whether the socket accepts nothing, and will have stopped moving `within` that time.

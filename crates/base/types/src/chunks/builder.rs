@@ -1,7 +1,8 @@
 //! Copies chunks into a few large buffers, so that a connection sends many chunks with one write.
 
-use super::chunk::{CheckedChunk, Chunk, write_string};
+use super::chunk::{CheckedChunk, Chunk, HEADER_BYTES, write_string};
 use super::{ChunkList, Chunks, RecordMark, RecordOut, Summary};
+use crate::record_bytes::ENCRYPTION_OVERHEAD_BYTES;
 
 /// The expanded size of a list, unless it holds a single larger chunk.
 pub const CHUNK_LIST_BYTES_MAX: usize = 256 << 10;
@@ -27,20 +28,52 @@ impl ChunksBuilder {
 
     /// Whether `chunk` would be the first of a new list.
     pub fn starts_list(&self, chunk: &CheckedChunk<'_>) -> bool {
-        chunk.list_bytes() > self.buffer.capacity() - self.buffer.len()
-            || self.summary.is_some_and(|list| list.plain_bytes + chunk.plain_bytes() > CHUNK_LIST_BYTES_MAX)
+        !self.has_room(chunk.list_bytes(), chunk.plain_bytes(), false)
+    }
+
+    fn has_room(&self, list_bytes: usize, plain_bytes: usize, is_decrypted: bool) -> bool {
+        let fits =
+            |list: Summary| list.is_decrypted == is_decrypted && list.plain_bytes + plain_bytes <= CHUNK_LIST_BYTES_MAX;
+        list_bytes <= self.buffer.capacity() - self.buffer.len() && self.summary.is_none_or(fits)
+    }
+
+    fn make_room(&mut self, list_bytes: usize, plain_bytes: usize, is_decrypted: bool) {
+        if !self.has_room(list_bytes, plain_bytes, is_decrypted) {
+            self.end_list();
+            let capacity = self.list_bytes.saturating_mul(GROWTH).min(CHUNK_LIST_BYTES_MAX);
+            self.buffer = Vec::with_capacity(capacity.max(list_bytes));
+        }
     }
 
     pub fn push(&mut self, chunk: &CheckedChunk<'_>) {
-        if self.starts_list(chunk) {
-            self.end_list();
-            let capacity = self.list_bytes.saturating_mul(GROWTH).min(CHUNK_LIST_BYTES_MAX);
-            self.buffer = Vec::with_capacity(capacity.max(chunk.list_bytes()));
-        }
+        self.make_room(chunk.list_bytes(), chunk.plain_bytes(), false);
         chunk.write(&mut self.buffer);
-        self.summary = Some(chunk.summary().after(self.summary));
-        self.list_bytes += chunk.list_bytes();
-        self.plain_bytes += chunk.plain_bytes();
+        self.count(chunk.summary(), chunk.list_bytes());
+    }
+
+    /// Adds `chunk` in plain form, up to the first record for which `decrypt` returns `None`. That function appends the
+    /// data of an encrypted record and then its partition key to a buffer, and returns the length of the data.
+    pub fn push_decrypted(
+        &mut self,
+        chunk: &CheckedChunk<'_>,
+        decrypt: impl FnMut(&[u8], &mut Vec<u8>) -> Option<usize>,
+    ) {
+        if !chunk.summary().has_encrypted {
+            return self.push(chunk);
+        }
+        // The lengths of a plain record are shorter than what its encryption has added.
+        let bytes_max =
+            HEADER_BYTES + chunk.counted_bytes() as usize + chunk.record_count() * ENCRYPTION_OVERHEAD_BYTES;
+        self.make_room(bytes_max, bytes_max, true);
+        if let Some(summary) = chunk.write_decrypted(&mut self.buffer, decrypt) {
+            self.count(summary, summary.plain_bytes);
+        }
+    }
+
+    fn count(&mut self, chunk: Summary, list_bytes: usize) {
+        self.summary = Some(chunk.after(self.summary));
+        self.list_bytes += list_bytes;
+        self.plain_bytes += chunk.plain_bytes;
     }
 
     /// Adds a record as a chunk of its own.

@@ -169,6 +169,7 @@ impl<'a> CheckedChunk<'a> {
             plain_bytes: self.plain_bytes(),
             has_encrypted: self.chunk.is_encrypted,
             has_compressed: self.compressed.is_some(),
+            is_decrypted: false,
         }
     }
 
@@ -189,6 +190,52 @@ impl<'a> CheckedChunk<'a> {
         };
         self.write_header(list, PLAIN, records.plain_bytes());
         records.expand(list)
+    }
+
+    /// Its records, if they are encrypted.
+    pub fn encrypted_records(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+        let mut rest = if self.chunk.is_encrypted { self.chunk.records } else { &[] };
+        std::iter::from_fn(move || string(&mut rest).ok())
+    }
+
+    /// Appends the plain chunk of its encrypted records, up to the first that `decrypt` rejects. Returns the summary of
+    /// that chunk, unless it would be empty.
+    pub(super) fn write_decrypted(
+        &self,
+        list: &mut Vec<u8>,
+        mut decrypt: impl FnMut(&[u8], &mut Vec<u8>) -> Option<usize>,
+    ) -> Option<Summary> {
+        let header_at = list.len();
+        list.put_bytes(0, HEADER_BYTES);
+        let mut plain = CheckedChunk { counted_bytes: 0, ..*self };
+        plain.chunk.count = 0;
+        let mut head = Vec::new();
+        for record in self.encrypted_records() {
+            let start = list.len();
+            let Some(data_bytes) = decrypt(record, list) else {
+                list.truncate(start);
+                break;
+            };
+            plain.chunk.count += 1;
+            plain.counted_bytes += (list.len() - start) as u64;
+
+            // The key moves before the data in place, because a record can have 10 MiB.
+            write_string(&mut head, &list[start + data_bytes..]);
+            write_length(&mut head, data_bytes);
+            list.resize(start + head.len() + data_bytes, 0);
+            list.copy_within(start..start + data_bytes, start + head.len());
+            list[start..][..head.len()].copy_from_slice(&head);
+            head.clear();
+        }
+
+        if plain.chunk.count == 0 {
+            list.truncate(header_at);
+            return None;
+        }
+        let plain_bytes = list.len() - header_at;
+        plain.write_header(&mut head, PLAIN, plain_bytes - HEADER_BYTES);
+        list[header_at..][..HEADER_BYTES].copy_from_slice(&head);
+        Some(Summary { plain_bytes, has_encrypted: false, is_decrypted: true, ..plain.summary() })
     }
 
     fn write_header(&self, list: &mut Vec<u8>, version: u8, length: usize) {
@@ -222,11 +269,14 @@ pub(super) fn string<'a>(bytes: &mut &'a [u8]) -> Result<&'a [u8], InvalidChunk>
 
 /// Writes what [`string`] reads.
 pub(super) fn write_string(out: &mut Vec<u8>, bytes: &[u8]) {
-    let mut length = bytes.len();
+    write_length(out, bytes.len());
+    out.extend_from_slice(bytes);
+}
+
+fn write_length(out: &mut Vec<u8>, mut length: usize) {
     while length >= 0x80 {
         out.push(length as u8 | 0x80);
         length >>= 7;
     }
     out.push(length as u8);
-    out.extend_from_slice(bytes);
 }

@@ -151,6 +151,44 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 96, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
     #[test]
+    fn decrypted_chunks_keep_their_records_up_to_a_failure(chunks in vec(chunk_records(), 1..12), fails_at in 0..80_usize) {
+        // The cipher pads the data, and the key is its length.
+        let padding = crate::ENCRYPTION_OVERHEAD_BYTES + 5;
+        let (mut stored, mut expected) = (ChunksBuilder::default(), Vec::new());
+        for mut records in chunks {
+            for record in &mut records {
+                let is_encrypted = record.partition_key.is_none();
+                let key = record.partition_key.clone().unwrap_or_else(|| record.data.len().to_string().into());
+                expected.push((RecordOut { partition_key: Some(key), ..record.clone() }, is_encrypted));
+                record.data = [&record.data[..], &vec![0; padding * usize::from(is_encrypted)]].concat().into();
+            }
+            push_compressed(&mut stored, &records);
+        }
+        let failing = expected.iter().enumerate().filter(|(_, (_, is_encrypted))| *is_encrypted).nth(fails_at);
+        expected.truncate(failing.map_or(usize::MAX, |(at, _)| at));
+
+        let (mut plain, mut calls) = (ChunksBuilder::default(), 0);
+        for chunk in stored.finish().lists().iter().flat_map(ChunkList::chunks) {
+            if calls <= fails_at {
+                plain.push_decrypted(&chunk, |record, out| {
+                    let length = record.len() - padding;
+                    out.extend([&record[..length], length.to_string().as_bytes()].concat());
+                    calls += 1;
+                    (calls <= fails_at).then_some(length)
+                });
+            }
+        }
+        let mut found = Vec::new();
+        for list in plain.finish().into_lists() {
+            let parsed = ChunkList::parse(list.bytes().clone()).expect("well formed");
+            prop_assert_eq!((parsed.plain_bytes(), parsed.last()), (list.plain_bytes(), list.last()));
+            prop_assert_eq!(parsed.summary.counted_bytes, list.summary.counted_bytes);
+            found.extend(parsed.into_records().expect("valid").map(|record| (record, list.is_decrypted())));
+        }
+        prop_assert_eq!(found, expected);
+    }
+
+    #[test]
     fn chunks_that_are_cut_anywhere_keep_their_records(
         chunks in vec((chunk_records(), any::<[prop::sample::Index; 2]>()), 0..12),
     ) {

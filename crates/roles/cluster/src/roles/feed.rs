@@ -6,8 +6,11 @@ use crate::roles::storage::ReadRequest;
 use anabranch_types::{Counter, NodeId};
 use std::time::Duration;
 
-/// How often the leader checks all members of a feed. No poll waits longer.
-pub const FEED_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// How long a leader holds the poll of a feed, or a worker's watch. It then checks all members of the feed. This bounds
+/// how long a deposed leader can keep its readers waiting.
+pub const LEADER_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// A reply of this size crosses any supported link between nodes well within an attempt's timeout.
+pub const QUICK_REPLY_BYTES: u64 = 1 << 20;
 
 /// A random number that the gateway chooses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -14,7 +14,7 @@ use crate::shard_calls::WAIT_MIN;
 use anabranch_api::{ApiError, ChildShard, EncodedEvent, ReadRecords, RequestContext, TrimGap, messages};
 use anabranch_catalog::{Shard, StreamMap};
 use anabranch_cluster::{Attempt, ClusterView, NodeError, ReadReply, ReadRequest, ShardKey, SubscriptionRead};
-use anabranch_runtime::{Grant, MemoryBudget, Outflow, PAGE_BYTES_MIN};
+use anabranch_runtime::{Grant, MOMENT, MemoryBudget, Outflow, PAGE_BYTES_MIN};
 use anabranch_types::limits::GET_RECORDS_COUNT_MAX;
 use anabranch_types::{Counter, Monotonic};
 use std::sync::Arc;
@@ -22,13 +22,9 @@ use std::time::Duration;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-/// The pause after a read has failed.
-pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(200);
-/// A reader that needs longer for a reply does not join. Its limit would be charged for pages that it never takes.
-const JOIN_WITHIN: Duration = Duration::from_millis(250);
-/// How long a subscription's read may overrun its wait. This leaves time to try another node, and still sends an event
-/// within the SDKs' 10 s timeout.
-const SUBSCRIPTION_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long the poll of a subscription or a feed may overrun its wait. This leaves time to try another node, and still
+/// sends an event within the SDKs' 10 s timeout.
+pub(super) const OVERRUN_MAX: Duration = Duration::from_secs(3);
 
 /// Whom a cursor reads for.
 #[derive(Clone, Copy)]
@@ -198,7 +194,7 @@ impl Cursor {
             self.sent = None;
         }
         let is_subscription = matches!(self.reader, Reader::Subscription(_));
-        let overrun = if is_subscription { SUBSCRIPTION_TIMEOUT } else { self.gateway.options.read_timeout };
+        let overrun = if is_subscription { OVERRUN_MAX } else { self.gateway.options.read_timeout };
         self.read(self.request(self.gateway.time_left(until).max(WAIT_MIN)), until, until + overrun).await
     }
 
@@ -211,7 +207,8 @@ impl Cursor {
         let gateway = &self.gateway;
         let memory = &self.memory;
         let now = || gateway.env.clock.monotonic();
-        if self.tip.take().is_some_and(|(next, read_at)| next == request.from && now() < read_at + JOIN_WITHIN) {
+        // A slower reader does not join. Its limit would be charged for pages that it never takes.
+        if self.tip.take().is_some_and(|(next, read_at)| next == request.from && now() < read_at + MOMENT) {
             self.membership = Membership::join(gateway, request, memory.clone());
         }
         if let Some(membership) = &self.membership

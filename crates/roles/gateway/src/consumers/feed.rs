@@ -11,9 +11,10 @@ mod page;
 
 pub(super) use page::Page;
 
+use super::cursor::OVERRUN_MAX;
 use crate::gateway::Gateway;
 use anabranch_cluster::{
-    FEED_CHECK_INTERVAL, FeedId, FeedPoll, FeedReply, MemberId, NodeError, ReadReply, ReadRequest, StorageNode,
+    FeedId, FeedPoll, FeedReply, LEADER_CHECK_INTERVAL, MemberId, NodeError, ReadReply, ReadRequest, StorageNode,
 };
 use anabranch_runtime::{MemoryBudget, OnFailure};
 use anabranch_types::GroupId;
@@ -26,11 +27,6 @@ use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
 use tokio::sync::Notify;
-
-/// How long a poll may overrun its wait.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
-/// The pause after a feed has failed to open, as it does with a leader of an older version.
-const REOPEN_DELAY: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
 pub(crate) struct Feeds(Mutex<BTreeMap<GroupId, Arc<Feed>>>);
@@ -109,17 +105,13 @@ impl Poller {
         let mut faults = faults::Repeats::default();
         loop {
             let Some(poll) = self.feed.members.lock().next_poll(id) else { return };
-            let deadline = env.clock.monotonic() + FEED_CHECK_INTERVAL + RESPONSE_TIMEOUT;
+            let deadline = env.clock.monotonic() + LEADER_CHECK_INTERVAL + OVERRUN_MAX;
             let attempt = |leader, _| self.attempt(leader, &poll);
             let reply =
-                match self.gateway.router.call_long_poll(self.group, deadline, FEED_CHECK_INTERVAL, attempt).await {
+                match self.gateway.router.call_long_poll(self.group, deadline, LEADER_CHECK_INTERVAL, attempt).await {
                     Ok(Some(reply)) => reply,
                     ended => {
                         tracing::debug!(group = %self.group, round = poll.round, error = ?ended.err(), "a feed ended");
-                        self.feed.members.lock().close();
-                        if poll.round == 0 {
-                            env.sleep(REOPEN_DELAY).await;
-                        }
                         return;
                     }
                 };

@@ -9,17 +9,10 @@ use crate::records::get_records;
 use crate::tokens::iterator::Position;
 use anabranch_api::{ApiError, FollowPage, FollowPages, RequestContext, messages};
 use anabranch_catalog::{StreamMap, StreamStatus};
-use anabranch_runtime::PAGE_BYTES_MIN;
+use anabranch_runtime::{MOMENT, PAGE_BYTES_MIN, STALLED_AFTER};
 use anabranch_types::Monotonic;
 use anabranch_types::limits::GET_RECORDS_BYTES_MAX;
 use std::sync::Arc;
-use std::time::Duration;
-
-/// How long a read waits at the tip. A node that is cut off ends the call within about twice this and the read timeout,
-/// which must stay below the 30 s of I16.
-const WAIT: Duration = Duration::from_secs(8);
-/// A page that the client takes within this time doubles the next one.
-const QUICK_PAGE: Duration = Duration::from_millis(100);
 
 struct Follower {
     gateway: Gateway,
@@ -50,7 +43,7 @@ impl Follower {
         loop {
             let was_behind = self.cursor.millis_behind_latest > 0;
             self.check_stream()?;
-            let step = self.cursor.step(self.gateway.env.clock.monotonic() + WAIT).await;
+            let step = self.cursor.step(self.gateway.env.clock.monotonic() + STALLED_AFTER).await;
             let Some(batch) = step.map_err(|failure| self.cursor.explain(failure))? else {
                 // A large read would put the shard's limit into debt, for which its pollers are throttled.
                 self.cursor.bytes_max = 4 * PAGE_BYTES_MIN as u64;
@@ -71,12 +64,13 @@ impl Follower {
         }
     }
 
+    /// A page that the client takes within a moment doubles the next one.
     fn adapt_to_client(&mut self) {
         let usual = self.gateway.options.event_bytes_max;
         let last = self.cursor.bytes_max;
         self.cursor.bytes_max = match self.returned_at.filter(|_| self.cursor.millis_behind_latest > 0) {
             None => usual,
-            Some(at) if self.gateway.env.clock.monotonic() < at + QUICK_PAGE => GET_RECORDS_BYTES_MAX.min(last * 2),
+            Some(at) if self.gateway.env.clock.monotonic() < at + MOMENT => GET_RECORDS_BYTES_MAX.min(last * 2),
             Some(_) => usual.max(last / 2).min(last * 2),
         };
     }

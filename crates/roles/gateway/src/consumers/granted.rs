@@ -1,20 +1,15 @@
 //! A client's read: it waits for a grant of memory, and then reads within it (D16).
 
-use super::cursor::RETRY_PAUSE;
 use crate::gateway::Gateway;
 use crate::shard_calls::WAIT_MIN;
 use anabranch_api::RequestContext;
 use anabranch_cluster::{Attempt, Cause, NodeError, ReadReply, ReadRequest, ShardKey};
-use anabranch_runtime::{BudgetExhausted, Grant, MemoryBudget, OnFailure, response_cost};
+use anabranch_runtime::{BudgetExhausted, Grant, MOMENT, MemoryBudget, OnFailure, STALLED_AFTER, response_cost};
 use anabranch_types::{Counter, Holder, Monotonic};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::time::Duration;
 use tokio::time::timeout;
-
-/// How long a wait keeps its place without its reader. KCL pauses for 1.5 s between two polls.
-const PLACE_KEPT_FOR: Duration = Duration::from_secs(3);
 
 /// The waits whose readers have left to send an empty page. They would otherwise start again at the end of the queue,
 /// and a large record might never get its turn. The number tells the waits at one position apart.
@@ -82,9 +77,9 @@ pub(crate) async fn read_granted(
                     ReadRequest { attempt: Attempt::Retry, bytes_max: request.bytes_max.min(missed as u64), ..request };
             }
             // The leader lacks the memory.
-            (Err(NodeError::Unavailable(Cause::NoMemory)), None) if gateway.time_left(waits_until) > RETRY_PAUSE => {
+            (Err(NodeError::Unavailable(Cause::NoMemory)), None) if gateway.time_left(waits_until) > MOMENT => {
                 drop(grant);
-                gateway.env.sleep(RETRY_PAUSE).await;
+                gateway.env.sleep(MOMENT).await;
             }
             (Err(error), None) => return Err(error),
         }
@@ -114,7 +109,7 @@ async fn await_grant(
     gateway.waits.0.lock().insert(key.clone(), wait);
     let owner = gateway.clone();
     gateway.env.tasks.spawn_until_stopped("memory_wait", OnFailure::Log, async move {
-        owner.env.sleep(PLACE_KEPT_FOR).await;
+        owner.env.sleep(STALLED_AFTER).await;
         owner.waits.0.lock().remove(&key);
     });
     Ok(None)

@@ -2,6 +2,7 @@
 //!
 //! An event costs about the same whether it has one small record or twenty.
 
+use anabranch_runtime::MOMENT;
 use anabranch_types::Monotonic;
 use parking_lot::Mutex;
 use std::time::Duration;
@@ -19,8 +20,6 @@ const RELIEVED_PERCENT: u128 = 65;
 const EVENTS_PER_SECOND_MIN: u128 = 500;
 /// The bytes of a larger event cost more than the event itself.
 const SMALL_EVENT_BYTES: u128 = 32 << 10;
-/// The interval changes at most this often.
-const WINDOW: Duration = Duration::from_millis(250);
 const INTERVAL_MIN: Duration = Duration::from_millis(3);
 const BUSY_INTERVAL_MAX: Duration = Duration::from_millis(48);
 const SATURATED_INTERVAL_MAX: Duration = Duration::from_millis(384);
@@ -58,7 +57,7 @@ impl Window {
         self.events += u128::from(events);
         self.bytes += u128::from(bytes);
         let elapsed = at.saturating_sub(self.begun);
-        if elapsed >= WINDOW {
+        if elapsed >= MOMENT {
             let worked = measure();
             let load = Load {
                 busy_percent: worked.saturating_sub(self.worked).as_millis() * 100 / elapsed.as_millis(),

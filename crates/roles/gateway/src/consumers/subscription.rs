@@ -3,7 +3,7 @@
 //! The shard's leader decides which subscription holds the consumer's slot. A subscription sends a heartbeat whatever its
 //! cursor waits for.
 
-use super::cursor::{Batch, Cursor, Failure, RETRY_PAUSE, Reader};
+use super::cursor::{Batch, Cursor, Failure, Reader};
 use crate::gateway::Gateway;
 use crate::monitoring::record_event;
 use anabranch_api::{
@@ -11,15 +11,13 @@ use anabranch_api::{
 };
 use anabranch_catalog::{CONTINUATION_LEVEL, Shard, StreamMap};
 use anabranch_cluster::{ClusterView, NodeError, SubscriptionRead};
+use anabranch_runtime::{MOMENT, STALLED_AFTER};
 use anabranch_types::{ConsumerArn, Counter, Holder, MapVersion, Monotonic, SequenceNumber, StreamUid, Timestamp};
 use futures::future::{Either, select};
 use std::future::Future;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// The subscription ends after failing for this long. The client then subscribes again and receives the error.
-const FAILING_MAX: Duration = Duration::from_secs(8);
 
 /// The consumer and the shard of a subscription.
 #[derive(Debug, Clone)]
@@ -144,7 +142,7 @@ impl ShardSubscription {
             Err(Failure::Read(error)) if error.is_fetching() => Duration::ZERO,
             Err(failure) => {
                 self.check_temporary(failure)?;
-                RETRY_PAUSE
+                MOMENT
             }
         };
 
@@ -155,7 +153,8 @@ impl ShardSubscription {
         Ok((self.gateway.time_left(heartbeat_at).is_zero() && !self.is_over).then(|| self.event(Vec::new())))
     }
 
-    /// Fails unless another attempt can succeed. Ends the subscription once [`FAILING_MAX`] has passed.
+    /// Fails unless another attempt can succeed. A stalled subscription ends, and its client then subscribes again and
+    /// receives the error.
     fn check_temporary(&mut self, failure: Failure) -> Result<(), ApiError> {
         match &failure {
             Failure::Read(NodeError::SubscriptionTakenOver | NodeError::SubscriptionInUse { .. }) => {
@@ -169,7 +168,7 @@ impl ShardSubscription {
         }
 
         let now = self.gateway.env.clock.monotonic();
-        if now.saturating_sub(*self.failing_since.get_or_insert(now)) >= FAILING_MAX {
+        if now.saturating_sub(*self.failing_since.get_or_insert(now)) >= STALLED_AFTER {
             tracing::debug!(?failure, shard = %self.target.shard.id, "ending a subscription: shard unavailable");
             self.is_over = true;
         }

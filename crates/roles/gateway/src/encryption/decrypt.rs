@@ -3,21 +3,16 @@
 use super::data_keys::PlaintextKey;
 use super::encrypt::IN_PLACE_BYTES_MAX;
 use super::kms_errors::kms_failed;
-use super::record_format::{DecryptError, RecordKey, RecordKeyId, plaintext_bytes};
+use super::record_format::{DecryptError, RecordKey, RecordKeyId, data_key_of};
 use crate::gateway::Gateway;
-use crate::resolve::node_failed;
-use anabranch_api::{ApiError, ReadRecords, Record};
-use anabranch_catalog::{Shard, StreamKey};
-use anabranch_cluster::{NodeError, ReadReply, RecordOut};
-use anabranch_runtime::{BudgetExhausted, Holder, MemoryBudget, blocking, response_cost};
-use anabranch_types::{Counter, DataKeyId, SequenceNumber, StreamUid};
-use bytes::Bytes;
-use std::collections::{BTreeMap, HashMap};
+use crate::resolve::{node_failed, read_failed};
+use anabranch_api::{ApiError, ReadRecords};
+use anabranch_catalog::Shard;
+use anabranch_cluster::{NodeError, ReadReply};
+use anabranch_runtime::{Holder, blocking, response_cost};
+use anabranch_types::{ChunkList, Chunks, ChunksBuilder, DataKeyId, StreamUid};
+use std::collections::BTreeMap;
 use std::sync::Arc;
-
-/// Decrypted records share buffers of about this size, which keeps allocations few and limits the data that is held
-/// twice.
-const CHUNK_BYTES: usize = 64 << 10;
 
 /// Takes the records from `reply` and returns them as their producers sent them (I2). If one cannot be decrypted, the
 /// reply is cut before it and the next read starts with it. The plaintext is charged to `holder`. A read with a grant
@@ -33,20 +28,13 @@ pub(crate) async fn decrypt_records(
     holder: Option<Holder>,
     reply: &mut ReadReply,
 ) -> Result<ReadRecords, ApiError> {
-    let chunks = std::mem::take(&mut reply.records);
-    if !chunks.has_encrypted() {
-        return Ok(ReadRecords::Packed { epoch: shard.epoch(), chunks });
+    let (records, failure) = decrypt_prefix(gateway, stream, shard, holder, std::mem::take(&mut reply.records)).await?;
+    if let Some(error) = failure {
+        reply.next = records.chunks.last().ok_or(error)?.counter.next();
+        reply.ended = false;
+        reply.millis_behind_latest = reply.millis_behind_latest.max(1);
     }
-
-    let records = chunks.into_records()?.collect();
-    let (decrypted, failure) = decrypt_prefix(gateway, stream, shard, holder, records).await?;
-    let Some(error) = failure else { return Ok(ReadRecords::Unpacked(decrypted)) };
-    let Some(last) = decrypted.last() else { return Err(error) };
-
-    reply.next = last.sequence_number.counter.next();
-    reply.ended = false;
-    reply.millis_behind_latest = reply.millis_behind_latest.max(1);
-    Ok(ReadRecords::Unpacked(decrypted))
+    Ok(records)
 }
 
 /// Returns the records before the first that cannot be decrypted, and the error of that one.
@@ -55,176 +43,112 @@ pub(crate) async fn decrypt_prefix(
     stream: StreamUid,
     shard: &Shard,
     holder: Option<Holder>,
-    mut records: Vec<RecordOut>,
-) -> Result<(Vec<Record>, Option<ApiError>), ApiError> {
-    let mut keys = BTreeMap::new();
+    stored: Chunks,
+) -> Result<(ReadRecords, Option<ApiError>), ApiError> {
+    let epoch = shard.epoch();
+    if !stored.has_encrypted() {
+        return Ok((ReadRecords { epoch, chunks: stored }, None));
+    }
+
+    let mut decryptor = Decryptor::default();
     let mut key_error = None;
-    for (index, record) in records.iter().enumerate() {
-        if let Err(error) = find_key(gateway, stream, shard, record, &mut keys).await {
-            key_error = Some((index, error));
-            break;
+    for id in data_keys_of(&stored) {
+        match open_key(gateway, stream, id).await {
+            Ok(key) => decryptor.keys.extend(key.map(|key| (id, key))),
+            Err(error) => {
+                key_error = Some((id, error));
+                break;
+            }
         }
     }
-    let key_error = key_error.map(|(index, error)| {
-        records.truncate(index);
-        error
+
+    let bytes = stored.plain_bytes();
+    let charge = holder.map(|holder| gateway.options.memory.of(holder).charge(response_cost(bytes))).transpose();
+    let charge = charge.map_err(|spent| read_failed(&spent.into()))?;
+    let (mut chunks, failure) = if bytes <= IN_PLACE_BYTES_MAX {
+        decryptor.all(stored)
+    } else {
+        let work = blocking(move || decryptor.all(stored)).await;
+        work.map_err(|error| node_failed(&NodeError::Corrupt { reason: error.to_string() }))?
+    };
+    if let Some(charge) = charge.map(Arc::new) {
+        chunks.hold_with(|| Arc::clone(&charge));
+    }
+
+    let error = failure.map(|Failure { record, data_key, reason }| match key_error {
+        Some((id, error)) if Some(id) == data_key => error,
+        _ => {
+            let reason = format!("stream {stream}, {}, record {record}: {reason}", shard.id);
+            node_failed(&NodeError::Corrupt { reason })
+        }
     });
-
-    let (decrypted, failure) =
-        decrypt_all(holder.map(|holder| gateway.options.memory.of(holder)), shard, keys, records).await?;
-    let failure = failure.map(|failure| match failure {
-        DecryptFailure::NoMemory(spent) => crate::resolve::read_failed(&spent.into()),
-        DecryptFailure::Corrupt { counter, reason } => corrupt(stream, shard, counter, reason),
-    });
-    Ok((decrypted, failure.or(key_error)))
+    Ok((ReadRecords { epoch, chunks }, error))
 }
 
-/// If `record` is encrypted, adds its key to `keys`.
-async fn find_key(
-    gateway: &Gateway,
-    stream: StreamUid,
-    shard: &Shard,
-    record: &RecordOut,
-    keys: &mut BTreeMap<DataKeyId, Arc<PlaintextKey>>,
-) -> Result<(), ApiError> {
-    if record.partition_key.is_some() {
-        return Ok(());
+/// In the order of their first use.
+fn data_keys_of(stored: &Chunks) -> Vec<DataKeyId> {
+    let chunks = stored.lists().iter().flat_map(ChunkList::chunks);
+    let mut ids = Vec::new();
+    for id in chunks.flat_map(|chunk| chunk.encrypted_records()).map_while(data_key_of) {
+        if !ids.contains(&id) {
+            ids.push(id);
+        }
     }
-    let by = RecordKeyId::of(&record.data).map_err(|reason| corrupt(stream, shard, record.counter, reason))?;
-    if keys.contains_key(&by.data_key) {
-        return Ok(());
-    }
-
-    let stored = stored_key(gateway, stream, by.data_key).await?;
-    let stored = stored.ok_or_else(|| corrupt(stream, shard, record.counter, DecryptError::Corrupt))?;
-    let key = gateway.data_keys.open(&*gateway.options.kms, stream, &stored, &gateway.env).await;
-    keys.insert(by.data_key, key.map_err(|error| kms_failed(gateway, stream, &error))?);
-    Ok(())
+    ids
 }
 
-/// Decrypts records up to the first failure, and also returns that failure.
-async fn decrypt_all(
-    memory: Option<MemoryBudget>,
-    shard: &Shard,
-    keys: BTreeMap<DataKeyId, Arc<PlaintextKey>>,
-    records: Vec<RecordOut>,
-) -> Result<(Vec<Record>, Option<DecryptFailure>), ApiError> {
-    let decryptor = Decryptor { shard: *shard, keys, record_keys: HashMap::new(), memory };
-    let encrypted = records.iter().filter(|record| record.partition_key.is_none());
-    if encrypted.map(plaintext_len).sum::<usize>() <= IN_PLACE_BYTES_MAX {
-        return Ok(decryptor.all(records));
-    }
-    let work = blocking(move || decryptor.all(records)).await;
-    work.map_err(|error| node_failed(&NodeError::Corrupt { reason: error.to_string() }))
-}
-
-/// Finds a wrapped data key in the catalog, and refreshes the view on a miss.
-async fn stored_key(gateway: &Gateway, stream: StreamUid, id: DataKeyId) -> Result<Option<StreamKey>, ApiError> {
+/// `None` if even a refreshed catalog lacks the key.
+async fn open_key(gateway: &Gateway, stream: StreamUid, id: DataKeyId) -> Result<Option<Arc<PlaintextKey>>, ApiError> {
     let look = || gateway.view.load().map.stream(stream).and_then(|map| map.data_key(id).cloned());
-    match look() {
-        Some(key) => Ok(Some(key)),
-        None => gateway.refresh().await.map(|()| look()),
+    if look().is_none() {
+        gateway.refresh().await?;
     }
+    let Some(wrapped) = look() else { return Ok(None) };
+    let key = gateway.data_keys.open(&*gateway.options.kms, stream, &wrapped, &gateway.env).await;
+    key.map(Some).map_err(|error| kms_failed(gateway, stream, &error))
 }
 
-fn corrupt(stream: StreamUid, shard: &Shard, counter: Counter, reason: DecryptError) -> ApiError {
-    let reason = format!("stream {stream}, {}, record {}: {reason}", shard.id, counter.bits());
-    node_failed(&NodeError::Corrupt { reason })
+/// A record that cannot be decrypted.
+struct Failure {
+    /// The bits of its counter.
+    record: u64,
+    data_key: Option<DataKeyId>,
+    reason: DecryptError,
 }
 
-/// Why a record cannot be returned.
-enum DecryptFailure {
-    NoMemory(BudgetExhausted),
-    Corrupt { counter: Counter, reason: DecryptError },
-}
-
+#[derive(Default)]
 struct Decryptor {
-    shard: Shard,
     keys: BTreeMap<DataKeyId, Arc<PlaintextKey>>,
     /// Derived once for all records of one encryptor.
-    record_keys: HashMap<RecordKeyId, RecordKey>,
-    memory: Option<MemoryBudget>,
+    record_keys: BTreeMap<RecordKeyId, RecordKey>,
 }
 
 impl Decryptor {
-    /// Decrypts chunk by chunk up to the first failure, and releases each chunk's ciphertext.
-    fn all(mut self, records: Vec<RecordOut>) -> (Vec<Record>, Option<DecryptFailure>) {
-        let mut readable = Vec::with_capacity(records.len());
-        let mut records = records.into_iter();
-        while !records.as_slice().is_empty() {
-            let mut bytes = 0;
-            let chunk: Vec<RecordOut> = std::iter::from_fn(|| {
-                let record = if bytes < CHUNK_BYTES { records.next() } else { None };
-                bytes += record.as_ref().filter(|record| record.partition_key.is_none()).map_or(0, plaintext_len);
-                record
-            })
-            .collect();
-            if let Err(failure) = self.chunk(chunk, bytes, &mut readable) {
-                return (readable, Some(failure));
-            }
-        }
-        (readable, None)
-    }
-
-    fn chunk(
-        &mut self,
-        mut chunk: Vec<RecordOut>,
-        bytes: usize,
-        readable: &mut Vec<Record>,
-    ) -> Result<(), DecryptFailure> {
-        let charge = self.memory.as_ref().map(|memory| memory.charge(response_cost(bytes))).transpose();
-        let charge = charge.map_err(DecryptFailure::NoMemory)?;
-        let mut decrypted = Vec::with_capacity(bytes);
-        let mut ranges = Vec::new();
-        let mut corruption = None;
-        for (index, record) in chunk.iter().enumerate().filter(|(_, record)| record.partition_key.is_none()) {
-            let data_start = decrypted.len();
-            match self.decrypt(&record.data, &mut decrypted) {
-                Ok(data_bytes) => {
-                    let key_start = data_start + data_bytes;
-                    ranges.push((data_start..key_start, key_start..decrypted.len()));
-                }
-                Err(reason) => {
-                    corruption = Some((index, DecryptFailure::Corrupt { counter: record.counter, reason }));
-                    break;
+    /// Decrypts up to the first failure, and releases each list's ciphertext.
+    fn all(mut self, stored: Chunks) -> (Chunks, Option<Failure>) {
+        let mut plain = ChunksBuilder::default();
+        for list in stored.into_lists() {
+            for chunk in list.chunks() {
+                let mut failure = None;
+                let mut left = chunk.record_count() as u64;
+                plain.push_decrypted(&chunk, |encrypted, out| {
+                    left -= 1;
+                    let record = chunk.last().bits() - left;
+                    let fail = |reason| failure = Some(Failure { record, data_key: data_key_of(encrypted), reason });
+                    self.decrypt(encrypted, out).map_err(fail).ok()
+                });
+                if failure.is_some() {
+                    return (plain.finish(), failure);
                 }
             }
         }
-        let corruption = corruption.map(|(index, failure)| {
-            chunk.truncate(index);
-            failure
-        });
-
-        let decrypted = charge.into_iter().fold(Bytes::from(decrypted), |bytes, charge| charge.hold(bytes));
-        let mut ranges = ranges.into_iter();
-        readable.extend(chunk.into_iter().map(|record| {
-            let index = if record.partition_key.is_none() { ranges.next() } else { None };
-            let decrypted = index.map(|(data, key)| (decrypted.slice(data), decrypted.slice(key)));
-            to_record(&self.shard, record, decrypted)
-        }));
-        corruption.map_or(Ok(()), Err)
+        (plain.finish(), None)
     }
 
     fn decrypt(&mut self, record: &[u8], out: &mut Vec<u8>) -> Result<usize, DecryptError> {
         let by = RecordKeyId::of(record)?;
-        let keys = &self.keys;
-        let record_key = self.record_keys.entry(by).or_insert_with(|| {
-            let key = keys.get(&by.data_key).expect("find_key ran for every encrypted record");
-            RecordKey::derive(&key.data_key, by, key.bound_to)
-        });
-        record_key.decrypt(record, out)
+        let key = self.keys.get(&by.data_key).ok_or(DecryptError::Corrupt)?;
+        let derive = || RecordKey::derive(&key.data_key, by, key.bound_to);
+        self.record_keys.entry(by).or_insert_with(derive).decrypt(record, out)
     }
-}
-
-/// Builds the API record. `decrypted` holds the data and partition key of an encrypted record.
-fn to_record(shard: &Shard, record: RecordOut, decrypted: Option<(Bytes, Bytes)>) -> Record {
-    let is_encrypted = decrypted.is_some();
-    let plain = record.partition_key.map(|key| (record.data, key));
-    let (data, partition_key) = decrypted.or(plain).expect("every encrypted record was decrypted");
-    let sequence_number = SequenceNumber::of_record(shard.epoch(), record.counter, record.arrival);
-    Record { sequence_number, arrival: record.arrival, data, partition_key, is_encrypted }
-}
-
-fn plaintext_len(record: &RecordOut) -> usize {
-    plaintext_bytes(&record.data)
 }

@@ -108,7 +108,7 @@ impl RecordKey {
     }
 
     /// Appends the data of `record` and then its partition key to `out`, and returns the length of the data. It needs
-    /// [`plaintext_bytes`] of spare capacity, and reserves no more whatever the record holds.
+    /// two bytes more than [`record_bytes`] of spare capacity, and reserves no more whatever the record holds.
     ///
     /// # Errors
     /// [`DecryptError::Corrupt`]. The appended bytes are then undefined.
@@ -143,11 +143,6 @@ impl RecordKey {
         out.truncate(out.len() - LENGTH);
         Ok(data_bytes)
     }
-}
-
-/// The buffer size needed to decrypt `record`.
-pub(crate) fn plaintext_bytes(record: &[u8]) -> usize {
-    record_bytes(None, record) as usize + LENGTH
 }
 
 impl Encryptor {
@@ -235,9 +230,9 @@ mod tests {
 
     fn decrypt(record: &[u8], data_key: &DataKey, stream: StreamUid) -> Result<(Vec<u8>, Vec<u8>), DecryptError> {
         let key = RecordKey::derive(data_key, RecordKeyId::of(record)?, stream);
-        let mut out = Vec::with_capacity(plaintext_bytes(record));
+        let mut out = Vec::with_capacity(record_bytes(None, record) as usize + LENGTH);
         let data = key.decrypt(record, &mut out);
-        assert_eq!(out.capacity(), plaintext_bytes(record));
+        assert_eq!(out.capacity(), record_bytes(None, record) as usize + LENGTH);
         Ok((out[..data?].to_vec(), out[data?..].to_vec()))
     }
 

@@ -1,31 +1,24 @@
 //! Reads one leased shard from its checkpoint until the lease or the shard ends.
 
 use super::session::{Message, Shared};
-use crate::consumers::{self, Batch, Cursor, Failure, RETRY_PAUSE};
+use crate::consumers::{self, Batch, Cursor, Failure};
 use crate::gateway::Gateway;
 use crate::records::get_shard_iterator::{first_counter, known_shard};
 use crate::records::resume;
-use anabranch_api::{
-    ApiError, Checkpoint, ErrorCode, GroupEvent, IteratorStart, LeaseId, ReadRecords, RequestContext, messages,
-};
+use anabranch_api::{ApiError, Checkpoint, ErrorCode, GroupEvent, IteratorStart, LeaseId, RequestContext, messages};
 use anabranch_catalog::{Shard, StreamMap};
 use anabranch_cluster::{NodeError, SubscriptionRead};
 use anabranch_lease::Position;
-use anabranch_runtime::Grant;
+use anabranch_runtime::{Grant, MOMENT, SLOW_AFTER, STALLED_AFTER};
 use anabranch_types::{Counter, MapVersion, RequestId, Timestamp};
 use futures::future::{OptionFuture, maybe_done};
 use std::ops::ControlFlow;
 use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 use tokio::sync::{OwnedMutexGuard, mpsc};
 use tokio::time::timeout;
 
-/// How long a read waits at the tip.
-const READ_WAIT: Duration = Duration::from_secs(5);
-/// A slower read gives up its turn, so that an unavailable shard does not stop the others.
-const TURN_MAX: Duration = Duration::from_secs(1);
 /// The errors that stop only the shard that has them.
 const UNREADABLE: [ErrorCode; 6] = [
     ErrorCode::CorruptRecords,
@@ -102,12 +95,12 @@ impl Reader {
 
             if matches!(error.code, ErrorCode::ServiceUnavailable | ErrorCode::ResourceNotFound) {
                 // An unavailable shard must not stop the worker's other shards. An expired one soon loses its lease.
-                shared.gateway.env.sleep(RETRY_PAUSE).await;
+                shared.gateway.env.sleep(MOMENT).await;
             } else if !UNREADABLE.contains(&error.code) {
                 return drop(sender.send(Message::Failed(error)).await);
             } else if reported.replace(error.clone()).as_ref() == Some(&error) {
                 // The worker's other shards continue here too. A replica or a key may return, or the records may expire.
-                shared.gateway.env.sleep(READ_WAIT).await;
+                shared.gateway.env.sleep(STALLED_AFTER).await;
             } else {
                 drop(sender.send(Message::Read(self.lease, GroupEvent::Unreadable(self.lease, error))).await);
             }
@@ -133,7 +126,8 @@ impl Reader {
             let kept_at_read = kept_from();
             let read = {
                 let mut read = pin!(self.read(shared));
-                match OptionFuture::from(is_in_line.then(|| timeout(TURN_MAX, &mut read))).await {
+                // A slow read gives up its turn, so that an unavailable shard does not stop the others.
+                match OptionFuture::from(is_in_line.then(|| timeout(SLOW_AFTER, &mut read))).await {
                     Some(Ok(read)) => read,
                     late => {
                         late.iter().for_each(|_| waiting.set(maybe_done(turn(shared, sender))));
@@ -198,7 +192,7 @@ impl Reader {
         let from = cursor.next;
         cursor.records_max = batch_size.records_max();
         cursor.bytes_max = batch_bytes_max.load(Ordering::Relaxed);
-        let batch = match cursor.step(gateway.env.clock.monotonic() + READ_WAIT).await {
+        let batch = match cursor.step(gateway.env.clock.monotonic() + STALLED_AFTER).await {
             Ok(batch) => batch,
             // `ServiceUnavailable` would be retried without telling the worker.
             Err(Failure::Read(error)) if error.is_unreadable_object() => {
@@ -223,8 +217,7 @@ impl Reader {
         if let Position::Timestamp(not_before) = self.position
             && records.first().is_some_and(|first| first.arrival < not_before)
         {
-            records =
-                ReadRecords::Unpacked(records.unpack()?.into_iter().filter(|one| one.arrival >= not_before).collect());
+            records.chunks = records.chunks.into_records()?.filter(|one| one.arrival >= not_before).collect();
         }
         if records.is_empty() {
             return Ok(children.map(|_| (GroupEvent::ShardEnded(lease), false, from)));

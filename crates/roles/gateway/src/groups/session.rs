@@ -7,14 +7,14 @@
 use super::Resolved;
 use super::batch_size::BatchSize;
 use super::reader::Reader;
-use crate::consumers::RETRY_PAUSE;
 use crate::coordination::unexpected_reply;
 use crate::gateway::Gateway;
 use anabranch_api::{ApiError, ErrorCode, GroupEvent, GroupEvents, GroupStart, LeaseId, RequestContext, WorkerId};
+use anabranch_cluster::LEADER_CHECK_INTERVAL;
 use anabranch_coordination::{Query, Reply};
 use anabranch_lease::limits::LEASE_TIME_DEFAULT;
 use anabranch_lease::{Assignment, Position};
-use anabranch_runtime::{OnFailure, Outflow, PAGE_BYTES_MIN};
+use anabranch_runtime::{MOMENT, OnFailure, Outflow, PAGE_BYTES_MIN, STALLED_AFTER};
 use anabranch_types::{Counter, Monotonic};
 use futures::StreamExt;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -23,11 +23,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{Mutex, mpsc, watch};
 
-/// How long the leader holds a watch. It bounds how long a deposed leader can delay a new assignment.
-const WATCH_WAIT: Duration = Duration::from_secs(2);
-/// How long a session outlasts its leader. An election takes less. The worker's other connection may be renewing its
-/// leases through a healthy node meanwhile, so nobody else would take its shards.
-const LEADERLESS_MAX: Duration = Duration::from_secs(5);
 /// The bytes that all batches of one worker may hold together, unless that leaves a batch less than the minimum.
 const BATCHES_BYTES_MAX: u64 = 8 << 20;
 
@@ -115,8 +110,8 @@ fn spawn(gateway: &Gateway, task: impl Future<Output = ()> + Send + 'static) {
     gateway.env.tasks.spawn_until_stopped("consumer_group", OnFailure::ShutDown, task);
 }
 
-/// Forwards each new assignment. Fails once the leader has been unreachable for [`LEADERLESS_MAX`], or for a shorter
-/// lease time, since other workers may own the shards by then.
+/// Forwards each new assignment. Fails once the leader has stalled, or after a shorter lease time, since other workers
+/// may own the shards by then. Waiting longer could strand them, if the worker renews through a healthy node.
 async fn watch(shared: Arc<Shared>, worker: WorkerId, sender: watch::Sender<Watched>) {
     let Shared { gateway, context, group, .. } = &*shared;
     let mut known = Vec::new();
@@ -127,7 +122,7 @@ async fn watch(shared: Arc<Shared>, worker: WorkerId, sender: watch::Sender<Watc
         if sender.is_closed() {
             return;
         }
-        let query = Query::Watch { key: group.key.clone(), worker, known: known.clone(), wait: WATCH_WAIT };
+        let query = Query::Watch { key: group.key.clone(), worker, known: known.clone(), wait: LEADER_CHECK_INTERVAL };
         match group.query(gateway, context, query).await {
             Ok(Reply::Assignment(assignment)) => {
                 if assignment.fingerprint() != known {
@@ -142,9 +137,9 @@ async fn watch(shared: Arc<Shared>, worker: WorkerId, sender: watch::Sender<Watc
             Ok(_) => break unexpected_reply(),
             Err(error)
                 if error.code == ErrorCode::ServiceUnavailable
-                    && gateway.env.clock.monotonic() < confirmed_at + lease_time.min(LEADERLESS_MAX) =>
+                    && gateway.env.clock.monotonic() < confirmed_at + lease_time.min(STALLED_AFTER) =>
             {
-                gateway.env.sleep(RETRY_PAUSE).await;
+                gateway.env.sleep(MOMENT).await;
             }
             Err(error) => break error,
         }
@@ -166,7 +161,7 @@ impl Session {
                 return Ok(event);
             }
 
-            let wait = if self.lease_time.is_some() { self.heartbeat_at - now } else { WATCH_WAIT };
+            let wait = if self.lease_time.is_some() { self.heartbeat_at - now } else { LEADER_CHECK_INTERVAL };
             let message = tokio::select! {
                 biased;
                 Ok(()) = self.assignments.changed() => {

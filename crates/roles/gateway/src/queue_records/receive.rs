@@ -5,11 +5,12 @@ use super::watch::Watch;
 use super::{Queue, millis, settle};
 use crate::gateway::Gateway;
 use crate::{encryption, resolve};
-use anabranch_api::{ApiError, ErrorCode, QueueRecord, ReceiveQueueRecords, Record, RequestContext, messages};
+use anabranch_api::{ApiError, ErrorCode, QueueRecord, ReceiveQueueRecords, RequestContext, messages};
 use anabranch_cluster::ClusterView;
 use anabranch_metric_store::KinesisMetric as Metric;
 use anabranch_queue::{Call, Delivered, Kind, Receive};
 use anabranch_runtime::Holder;
+use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,6 +27,12 @@ const DEADLINE_MARGIN: Duration = Duration::from_millis(100);
 const DECRYPT_TIME: Duration = Duration::from_secs(1);
 
 type Received = Result<Vec<QueueRecord>, ApiError>;
+
+/// A record as its producer sent it.
+struct Plain {
+    partition_key: Bytes,
+    data: Bytes,
+}
 
 pub(crate) async fn receive_queue_records(
     gateway: &Gateway,
@@ -148,7 +155,7 @@ async fn respond(
 }
 
 /// Returns one result per record.
-async fn decrypt_each(gateway: &Gateway, queue: &Queue, delivered: &[Delivered]) -> Vec<Result<Record, ApiError>> {
+async fn decrypt_each(gateway: &Gateway, queue: &Queue, delivered: &[Delivered]) -> Vec<Result<Plain, ApiError>> {
     let mut plain = Vec::with_capacity(delivered.len());
     let failure = decrypt(gateway, queue, delivered, &mut plain).await.err();
     let mut results: Vec<_> = plain.drain(..).map(Ok).chain(failure.map(Err)).collect();
@@ -169,18 +176,27 @@ async fn decrypt(
     gateway: &Gateway,
     queue: &Queue,
     mut rest: &[Delivered],
-    plain: &mut Vec<Record>,
+    plain: &mut Vec<Plain>,
 ) -> Result<(), ApiError> {
     while let Some(first) = rest.first() {
         let map = resolve::with_shard(gateway, Arc::clone(&queue.map), first.shard).await?;
         let shard = map.shard(first.shard).ok_or_else(|| messages::not_yet("the records have just expired"))?;
-        let run: Vec<_> = rest.iter().take_while(|one| one.shard == shard.id).map(|one| one.record.clone()).collect();
-        rest = &rest[run.len()..];
+        let is_encrypted = |one: &Delivered| one.record.partition_key.is_none();
+        let count =
+            rest.iter().take_while(|one| one.shard == shard.id && is_encrypted(one) == is_encrypted(first)).count();
+        let run = rest[..count].iter().map(|one| one.record.clone());
+        rest = &rest[count..];
+        if !is_encrypted(first) {
+            plain.extend(run.map(|one| Plain { partition_key: one.partition_key.unwrap_or_default(), data: one.data }));
+            continue;
+        }
 
         let stream = map.stream.uid;
         let (records, failure) =
-            encryption::decrypt_prefix(gateway, stream, shard, Some(Holder::Stream(stream)), run).await?;
-        plain.extend(records);
+            encryption::decrypt_prefix(gateway, stream, shard, Some(Holder::Stream(stream)), run.collect()).await?;
+        plain.extend(
+            records.unpack()?.into_iter().map(|one| Plain { partition_key: one.partition_key, data: one.data }),
+        );
         failure.map_or(Ok(()), Err)?;
     }
     Ok(())

@@ -5,7 +5,7 @@ use anabranch_api::{
     ErrorCode, IteratorStart, Kinesis, RegisterStreamConsumer, RequestContext, SubscribeToShard, Subscription,
 };
 use anabranch_catalog::FEATURE_LEVEL;
-use anabranch_cluster::{FEED_CHECK_INTERVAL, FeedPage, FeedReply, LeaderRead, NodeError, ReadReply, RecordOut};
+use anabranch_cluster::{FeedPage, FeedReply, LEADER_CHECK_INTERVAL, LeaderRead, NodeError, ReadReply, RecordOut};
 use anabranch_types::{ConsumerName, Counter, RequestId, StreamArn, Tags};
 use futures::future::join;
 use futures::{FutureExt, TryStreamExt};
@@ -137,7 +137,7 @@ async fn a_heartbeat_needs_the_leaders_confirmation_and_a_join_wakes_its_poll() 
     for (tip, own_reads) in [(Some(ScriptedReads::TIP), 2), (None, 3)] {
         let reads = shard(None);
         *reads.feed.lock() = Some(Box::new(move |poll| {
-            (FEED_CHECK_INTERVAL * u32::from(poll.waits), Some(FeedReply { tip, ..FeedReply::empty(poll.round) }))
+            (LEADER_CHECK_INTERVAL * u32::from(poll.waits), Some(FeedReply { tip, ..FeedReply::empty(poll.round) }))
         }));
         let (world, [mut first, mut second]) = subscribers(&reads).await;
         for subscription in [&mut second, &mut first] {

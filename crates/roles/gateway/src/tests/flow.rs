@@ -48,7 +48,7 @@ fn kibibytes(reads: &ScriptedReads) -> Vec<u64> {
 async fn the_reads_of_a_catch_up_grow_only_while_its_client_is_fast() {
     let reads = ScriptedReads::scripted(|_, request| (Duration::ZERO, record(request, 10)));
     let mut pages = world(&reads).0.follow("orders").await;
-    for pause_ms in [0, 0, 0, 0, 0, 0, 200, 200, 200, 200, 200, 200, 200] {
+    for pause_ms in [0, 0, 0, 0, 0, 0, 300, 300, 300, 300, 300, 300, 300] {
         next(&mut pages).await;
         advance(Duration::from_millis(pause_ms)).await;
     }
@@ -68,7 +68,7 @@ async fn a_throttled_follow_call_waits_for_the_hint_and_then_reads_little() {
 
 #[tokio::test(start_paused = true)]
 async fn a_follow_call_outlasts_a_brief_shortage_on_the_leader_but_no_long_one() {
-    for (failures, expected) in [(20, Ok(())), (usize::MAX, Err(ErrorCode::ServiceUnavailable))] {
+    for (failures, expected) in [(16, Ok(())), (usize::MAX, Err(ErrorCode::ServiceUnavailable))] {
         let reads = ScriptedReads::scripted(move |nth, request| {
             (
                 Duration::ZERO,
@@ -102,7 +102,7 @@ async fn a_record_above_its_grant_is_read_again_once_and_the_next_one_is_expecte
 
 #[tokio::test(start_paused = true)]
 async fn a_poller_without_memory_gets_an_empty_page_with_a_lag_and_keeps_its_place() {
-    for (pause, is_kept) in [(Duration::from_secs(2), true), (Duration::from_secs(4), false)] {
+    for (pause, is_kept) in [(Duration::from_secs(2), true), (Duration::from_secs(6), false)] {
         let reads = ScriptedReads::scripted(|_, request| (Duration::ZERO, record(request, 10 * MIB)));
         let (world, memory) = world(&reads);
         let mut others = other_large_reads(&memory);

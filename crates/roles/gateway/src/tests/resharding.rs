@@ -162,7 +162,7 @@ async fn a_reader_whose_shard_ends_while_it_waits_does_not_wait_a_second_time() 
     let mut pages = world.follow("orders").await;
     assert!(pages.try_next().await.expect("no error").expect("the first page").child_shards.is_empty());
     let waited = world.gateway.env.clock.monotonic().since_start();
-    assert!(waited >= Duration::from_secs(8) && waited < Duration::from_secs(9), "{waited:?}");
+    assert!(waited >= Duration::from_secs(5) && waited < Duration::from_secs(6), "{waited:?}");
 }
 
 async fn read(world: &World, iterator: &ShardIterator) -> GetRecordsOutput {

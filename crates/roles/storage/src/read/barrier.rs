@@ -3,16 +3,13 @@
 //!
 //! Applied state is committed on every replica, so records, positions and shard ends need no barrier (I5). The barrier
 //! proves that a reply at the tip lacks no acknowledged record, and it sends the readers of a deposed leader elsewhere.
-//! A reader gets that proof with its first read. Afterwards, a recent barrier of any reader is enough.
+//! A reader gets that proof with its first read. Afterwards, any reader's barrier of the last moment is enough.
 
 use crate::hosted_group::HostedGroup;
 use anabranch_cluster::{NodeError, ReadRequest};
+use anabranch_runtime::MOMENT;
 use anabranch_types::Monotonic;
 use parking_lot::Mutex;
-use std::time::Duration;
-
-/// How long after its start a barrier is shared. A deposed leader accepts continued reads for at most this long.
-const SHARED_FOR: Duration = Duration::from_millis(250);
 
 /// The term and the start time of the newest barrier that a read has passed.
 #[derive(Default)]
@@ -27,7 +24,7 @@ impl LastBarrier {
     /// A barrier of an earlier term does not count, because a new leader may not have applied all committed entries.
     fn is_recent(&self, term: u64, now: Monotonic) -> bool {
         let last = *self.0.lock();
-        last.is_some_and(|(passed_in, started)| passed_in == term && now < started + SHARED_FOR)
+        last.is_some_and(|(passed_in, started)| passed_in == term && now < started + MOMENT)
     }
 }
 
@@ -72,9 +69,9 @@ mod tests {
         let (last, started) = (LastBarrier::default(), Monotonic::from_secs(9));
         assert!(!last.is_recent(0, Monotonic::ZERO));
         last.record(3, started);
-        last.record(3, started.minus(SHARED_FOR));
-        assert!(last.is_recent(3, started + SHARED_FOR / 2), "an older barrier that ends later does not replace it");
-        assert!(!last.is_recent(3, started + SHARED_FOR));
+        last.record(3, started.minus(MOMENT));
+        assert!(last.is_recent(3, started + MOMENT / 2), "an older barrier that ends later does not replace it");
+        assert!(!last.is_recent(3, started + MOMENT));
         assert!(!last.is_recent(4, started));
     }
 }

@@ -5,11 +5,14 @@
 mod roster;
 mod round;
 
+pub(super) use round::BLOCKING_MAX;
+
 use super::barrier;
 use super::budget::ReadBudget;
 use crate::hosted_group::HostedGroup;
 use crate::shared_state::SharedState;
-use anabranch_cluster::{FEED_CHECK_INTERVAL, FeedId, FeedPoll, FeedReply, MemberId, NodeError, ReadRequest};
+use anabranch_cluster::{FeedId, FeedPoll, FeedReply, LEADER_CHECK_INTERVAL, MemberId, NodeError, ReadRequest};
+use anabranch_runtime::STALLED_AFTER;
 use anabranch_shard::ShardNo;
 use anabranch_types::{Counter, Monotonic};
 use futures::future::BoxFuture;
@@ -21,11 +24,7 @@ use round::Round;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::Notify;
-
-/// A feed is forgotten this long after its last poll began.
-const IDLE_EXPIRY: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(crate) struct Feeds(Mutex<BTreeMap<FeedId, Entry>>);
@@ -57,14 +56,14 @@ impl Feeds {
     }
 
     pub fn forget_idle(&self, now: Monotonic) {
-        self.0.lock().retain(|_, entry| now < entry.polled_at + IDLE_EXPIRY);
+        self.0.lock().retain(|_, entry| now < entry.polled_at + STALLED_AFTER);
     }
 
     /// `None` unless the gateway has queued every earlier reply, because the positions here assume that.
     fn take(&self, poll: &FeedPoll, term: u64, now: Monotonic) -> Option<(Feed, Arc<Notify>)> {
         let mut entries = self.0.lock();
         let entry = entries.entry(poll.feed).or_insert_with(|| {
-            let feed = Feed { term, check_at: now + FEED_CHECK_INTERVAL, ..Feed::default() };
+            let feed = Feed { term, check_at: now + LEADER_CHECK_INTERVAL, ..Feed::default() };
             Entry { feed: Some(feed), wake: Arc::default(), polled_at: now }
         });
         entry.polled_at = now;
@@ -139,7 +138,7 @@ impl Feed {
         // A takeover or a trim signals no change.
         let tip = (round.begun >= self.check_at).then(|| round.shared.published());
         if tip.is_some() {
-            self.check_at = round.begun + FEED_CHECK_INTERVAL;
+            self.check_at = round.begun + LEADER_CHECK_INTERVAL;
             self.roster.make_all_due();
         }
 

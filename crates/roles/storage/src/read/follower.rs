@@ -4,6 +4,7 @@
 //! would return the same ones (docs/internals/adr/0021-follower-reads.md).
 
 use super::backlog::Backlog;
+use super::feed::BLOCKING_MAX;
 use super::own_copy::{permits_for, scan_in_memory, scan_with_permit};
 use super::{cut_from, scan_permits};
 use crate::hosted_group::HostedGroup;
@@ -12,10 +13,6 @@ use crate::shared_state::SharedState;
 use anabranch_cluster::{GrantedRead, NodeError, ReadGrant, ReadReply, ReadRequest};
 use anabranch_shard::ShardNo;
 use anabranch_types::{Chunks, Counter};
-use std::time::Duration;
-
-/// How long a read waits for a committed record to be applied here. The commit index left the leader with the grant.
-const LAG_MAX: Duration = Duration::from_millis(100);
 
 pub(crate) fn has_backlog(host: &HostedGroup, request: &ReadRequest) -> bool {
     Backlog::of(host, &host.shared(), request).is_some() && !host.is_leader() && !is_faulty(host)
@@ -32,7 +29,7 @@ pub(crate) async fn read(host: &HostedGroup, read: GrantedRead) -> Result<ReadRe
         return Err(NodeError::unavailable("the replica is corrupt, or its log hangs"));
     }
     if let Some(record) = awaited.filter(|record| host.shared().published() <= *record) {
-        let applied = tokio::time::timeout(LAG_MAX, until_applied(host, ShardNo(grant.shard_no), record));
+        let applied = tokio::time::timeout(BLOCKING_MAX, until_applied(host, ShardNo(grant.shard_no), record));
         applied.await.map_err(|_| NodeError::unavailable("the replica lags"))?;
     }
 

@@ -40,7 +40,7 @@ pub(super) async fn read_own_copy(
     }
 
     // Report a saturated disk as throttling, which every client knows how to handle.
-    let busy = NodeError::Throttled { bucket: Bucket::DiskReads, retry_after: scan_permits::WAIT_MAX };
+    let busy = NodeError::Throttled { bucket: Bucket::DiskReads, retry_after: scan_permits::SCAN_MAX };
     let permit = scan_permits::next(permits_for(replica, request.from), request.shard.stream).await.ok_or(busy)?;
     let scanned = scan_with_permit(replica, shared, no, request, replica.env().now(), permit).await?;
     scanned.ok_or(NodeError::NoSuchShard { group: replica.id() })

@@ -4,7 +4,7 @@
 //! corrupt only if every voter has found them so. A voter that is silent or lags may still have a good copy.
 
 use crate::local_replica::LocalReplica;
-use anabranch_cluster::{NodeError, ReadReply, ReadRequest, call_within};
+use anabranch_cluster::{NodeError, QUICK_REPLY_BYTES, ReadReply, ReadRequest, call_within};
 use anabranch_types::Timestamp;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -12,8 +12,6 @@ use std::time::Duration;
 
 /// Below the router's two-second attempt timeout, so that the caller learns why the read failed.
 const TIMEOUT: Duration = Duration::from_millis(1_500);
-/// Every replica responds at once, and all but one reply are dropped.
-const BYTES_MAX: u64 = 1 << 20;
 
 /// Returns `own`, the result of the leader's scan, unless it failed on this node's disk.
 ///
@@ -32,7 +30,8 @@ pub(super) async fn or_other_copy(
     // The failed scan may have passed leadership on.
     replica.check_leader()?;
 
-    let request = ReadRequest { bytes_max: request.bytes_max.min(BYTES_MAX), ..request };
+    // Every replica responds at once, and all but one reply are dropped.
+    let request = ReadRequest { bytes_max: request.bytes_max.min(QUICK_REPLY_BYTES), ..request };
     let status = replica.group().status();
     let router = replica.router();
     let others = status.voters.iter().filter(|voter| **voter != status.replica);

@@ -2,6 +2,7 @@
 
 use super::backlog::bytes_from;
 use super::collected::Collected;
+use super::scan_permits::SCAN_MAX;
 use super::{corrupt_range, ends_below};
 use crate::error::{corrupt, store_failed};
 use crate::shared_state::SharedState;
@@ -12,10 +13,7 @@ use anabranch_store::{Direction, Family, Store, StoreError};
 use anabranch_types::{CheckedChunk, Counter, Monotonic, Timestamp};
 use std::ops::ControlFlow;
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 
-/// After this long a scan returns what it has, to free its permit.
-const SCAN_MAX: Duration = Duration::from_millis(500);
 /// A longer scan would hold up the other tasks of an async thread.
 const HELD_BYTES_MAX: usize = 128 << 10;
 

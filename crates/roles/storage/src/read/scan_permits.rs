@@ -7,13 +7,14 @@ use anabranch_runtime::{Holder, Pool, PressureKind, Share};
 use anabranch_types::StreamUid;
 use std::time::Duration;
 
-/// Maximum wait for a permit. Wait and scan together stay below the router's two-second attempt timeout.
-pub(crate) const WAIT_MAX: Duration = Duration::from_millis(500);
+/// After this long a scan returns what it has, to free its permit, and a read waits for a permit as long. Together they
+/// stay below the router's two-second attempt timeout.
+pub(crate) const SCAN_MAX: Duration = Duration::from_millis(500);
 
-/// Acquires a permit for `stream`, or returns `None` after [`WAIT_MAX`]. Cancel-safe.
+/// Acquires a permit for `stream`, or returns `None` after [`SCAN_MAX`]. Cancel-safe.
 pub(crate) async fn next(permits: &Pool, stream: StreamUid) -> Option<Share> {
     let holder = Holder::Stream(stream);
-    let permit = tokio::time::timeout(WAIT_MAX, permits.take(holder.clone(), None, 1)).await.ok();
+    let permit = tokio::time::timeout(SCAN_MAX, permits.take(holder.clone(), None, 1)).await.ok();
     if permit.is_none() {
         // A stream whose other scans are running is only slowed.
         permits.note(if permits.held_by(&holder) > 0 { PressureKind::Shortened } else { PressureKind::Rejected });

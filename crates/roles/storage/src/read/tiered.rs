@@ -8,14 +8,12 @@ use crate::local_replica::LocalReplica;
 use crate::shared_state::SharedState;
 use crate::tier::{FetchedPage, Lookup, Need};
 use anabranch_cluster::{NodeError, ReadReply, ReadRequest};
-use anabranch_runtime::blocking;
+use anabranch_runtime::{MOMENT, blocking};
 use anabranch_shard::{ChunkKey, Page, ShardNo};
 use anabranch_types::{Counter, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a read waits for pages after its first. KCL pauses between its calls, so it needs full responses.
-const FILL_TIME: Duration = Duration::from_millis(250);
 /// The assumed size of a record until a read has one. It is low, because a read can fetch more but cannot undo a fetch.
 const RECORD_BYTES: u64 = 256;
 /// An estimated age may be too low by this much, or by the age divided by [`AGE_ERROR_DIVISOR`].
@@ -106,7 +104,8 @@ async fn read(
     let mut copied = Copied { found: Found::new(&grant, request.from), is_whole: true };
     let mut fetched =
         first.page(replica.for_tier(), need(&request, &copied.found, wait), ends_at.saturating_sub(now())).await?;
-    let ends_at = ends_at.min(now() + FILL_TIME);
+    // It waits for more pages too, because KCL pauses between its calls and needs full responses.
+    let ends_at = ends_at.min(now() + MOMENT);
     let request = within(&grant, request);
     loop {
         copied = copied.add(replica, shared, no, request, fetched).await?;

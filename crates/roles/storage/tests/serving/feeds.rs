@@ -2,8 +2,8 @@
 
 use crate::world::{FIRST, GROUP, SECOND, START, STREAM, World, read_of, stored, texts};
 use anabranch_cluster::{
-    FEED_CHECK_INTERVAL, FeedId, FeedPage, FeedPoll, FeedReply, LeaderRead, MemberId, NodeError, ReadRequest, ShardKey,
-    StorageNode, SubscriptionRead,
+    FeedId, FeedPage, FeedPoll, FeedReply, LEADER_CHECK_INTERVAL, LeaderRead, MemberId, NodeError, ReadRequest,
+    ShardKey, StorageNode, SubscriptionRead,
 };
 use anabranch_limiter::ShardLimits;
 use anabranch_types::{Counter, MapVersion, NodeId, RequestId};
@@ -85,7 +85,7 @@ async fn an_idle_poll_waits_for_a_wake_or_for_the_check_that_finds_a_takeover() 
 
     world.storage.read(subscribed(7, 2)).await.unwrap();
     let (checked, other) = join(poll(&world, round(2)), world.put(1, SECOND, &["unread"])).await;
-    assert!(world.env.clock.monotonic() >= begun + FEED_CHECK_INTERVAL);
+    assert!(world.env.clock.monotonic() >= begun + LEADER_CHECK_INTERVAL);
     assert_eq!(checked.dismissed, [MemberId(0)]);
     assert!(checked.tip > Some(stored(&other)[0]));
 }

@@ -1,6 +1,8 @@
 //! Encodes GetRecords responses and SubscribeToShard events as CBOR, into one preallocated buffer.
 
+use super::encoded_bytes;
 use crate::cbor;
+use crate::encoding::Encoding;
 use crate::kinesis::output;
 use crate::kinesis::shard::WireChild;
 use anabranch_api::{GetRecordsOutput, Record, SubscribeToShardEvent};
@@ -8,13 +10,6 @@ use anabranch_types::{SequenceNumber, Timestamp};
 use bytes::Bytes;
 use serde::{Serialize, Serializer};
 use std::cell::Cell;
-
-/// A record's member names, the heads of its values, a sequence number of up to 57 digits and a
-/// time.
-const RECORD_FRAME_BYTES: usize = 160;
-
-/// The top-level member names and a number.
-const RESPONSE_OVERHEAD_BYTES: usize = 128;
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
@@ -80,22 +75,6 @@ impl From<Record> for WireRecord {
     }
 }
 
-/// The expected response size. It is slightly too large, unless there are child shards.
-fn response_bytes(slice: &GetRecordsOutput) -> usize {
-    let iterator = slice.next.as_ref().map_or(0, |iterator| iterator.0.len());
-    RESPONSE_OVERHEAD_BYTES + iterator + records_bytes(&slice.records)
-}
-
-fn records_bytes(records: &[Record]) -> usize {
-    let record = |record: &Record| RECORD_FRAME_BYTES + record.data.len() + record.partition_key.len();
-    records.iter().map(record).sum()
-}
-
-/// The expected event size.
-pub(in crate::kinesis) fn event_bytes(event: &SubscribeToShardEvent) -> usize {
-    RESPONSE_OVERHEAD_BYTES + records_bytes(&event.records)
-}
-
 pub(in crate::kinesis) fn encode_event(event: SubscribeToShardEvent, payload: &mut Vec<u8>) {
     let value = Event {
         records: Cell::new(event.records),
@@ -107,7 +86,7 @@ pub(in crate::kinesis) fn encode_event(event: SubscribeToShardEvent, payload: &m
 }
 
 pub(super) fn encode(slice: GetRecordsOutput) -> Vec<u8> {
-    let mut response = Vec::with_capacity(response_bytes(&slice));
+    let mut response = Vec::with_capacity(encoded_bytes(Encoding::Cbor, &slice.records, slice.next.as_ref()));
     let value = Response {
         records: Cell::new(slice.records),
         next_shard_iterator: slice.next.map(|iterator| iterator.0),

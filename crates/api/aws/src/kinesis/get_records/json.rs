@@ -2,40 +2,12 @@
 //!
 //! This does not use serde, so that up to 10 MiB of data is base64-encoded in place.
 
+use super::encoded_bytes;
+use crate::encoding::Encoding;
 use crate::kinesis::shard::WireChild;
 use anabranch_api::{ChildShard, GetRecordsOutput, Record, SubscribeToShardEvent, TrimGap};
 use serde::Serialize;
 use std::io::Write;
-
-/// A record's member names, punctuation and quotes, a sequence number of up to 57 digits and
-/// a time of up to 24 characters.
-const RECORD_FRAME_BYTES: usize = 160;
-
-/// The extra member of an encrypted record.
-const ENCRYPTED: &[u8] = b",\"EncryptionType\":\"KMS\"";
-
-/// The top-level member names and a number.
-const RESPONSE_OVERHEAD_BYTES: usize = 128;
-
-/// The expected response size. It is slightly too large, unless there are child shards or keys that need escaping.
-fn response_bytes(slice: &GetRecordsOutput) -> usize {
-    let iterator = slice.next.as_ref().map_or(0, |iterator| iterator.0.len());
-    RESPONSE_OVERHEAD_BYTES + iterator + records_bytes(&slice.records)
-}
-
-fn records_bytes(records: &[Record]) -> usize {
-    let record = |record: &Record| {
-        let encrypted = if record.is_encrypted { ENCRYPTED.len() } else { 0 };
-        let data = base64_simd::STANDARD.encoded_length(record.data.len());
-        RECORD_FRAME_BYTES + encrypted + data + record.partition_key.len()
-    };
-    records.iter().map(record).sum()
-}
-
-/// The expected event size.
-pub(in crate::kinesis) fn event_bytes(event: &SubscribeToShardEvent) -> usize {
-    RESPONSE_OVERHEAD_BYTES + records_bytes(&event.records)
-}
 
 pub(in crate::kinesis) fn encode_event(event: SubscribeToShardEvent, payload: &mut Vec<u8>) {
     encode_records(event.records, payload);
@@ -47,7 +19,7 @@ pub(in crate::kinesis) fn encode_event(event: SubscribeToShardEvent, payload: &m
 }
 
 pub(super) fn encode(slice: GetRecordsOutput) -> Vec<u8> {
-    let mut response = Vec::with_capacity(response_bytes(&slice));
+    let mut response = Vec::with_capacity(encoded_bytes(Encoding::Json, &slice.records, slice.next.as_ref()));
     encode_records(slice.records, &mut response);
     if let Some(next) = &slice.next {
         response.extend_from_slice(b",\"NextShardIterator\":");
@@ -105,7 +77,7 @@ fn encode_record(record: &Record, response: &mut Vec<u8>) {
         append_json(&*String::from_utf8_lossy(&record.partition_key), response);
     }
     if record.is_encrypted {
-        response.extend_from_slice(ENCRYPTED);
+        response.extend_from_slice(b",\"EncryptionType\":\"KMS\"");
     }
     response.push(b'}');
 }
@@ -146,7 +118,7 @@ mod tests {
             trimmed: None,
             grant: None,
         };
-        let expected = response_bytes(&slice);
+        let expected = encoded_bytes(Encoding::Json, &slice.records, slice.next.as_ref());
         let response = encode(slice);
         assert!(response.len() <= expected && expected - response.len() < 400, "{} of {expected}", response.len());
         assert!(response.capacity() < expected + 64);

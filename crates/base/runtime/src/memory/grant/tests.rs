@@ -1,14 +1,16 @@
 use super::*;
-use crate::memory::eviction::STALLED_AFTER;
-use crate::memory::outflow::PAUSE_MAX;
 use crate::pool::Pressure;
 use crate::progress::BUFFER_DRAIN_MAX;
+use crate::progress::transfer_time;
+use crate::read_times::STALLED_AFTER;
+use crate::socket::UNSENT_BYTES_MAX;
 use anabranch_types::StreamUid;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use std::collections::VecDeque;
+use std::time::Duration;
 use tokio::time::advance;
 
 const MIB: usize = 1 << 20;
@@ -103,7 +105,7 @@ async fn a_late_reply_keeps_only_what_its_read_has_waited_for() {
     let budget = MemoryBudget::new(DEFAULT_BYTES);
     let grant = stream(&budget, 1).try_grant(PAGE_BYTES_MIN).expect("it fits");
     assert_eq!(grant.reserve(10 << 20, true), 10 << 20);
-    assert!(timeout(2 * RESERVED_FOR, grant.awaiting(std::future::pending::<()>())).await.is_err());
+    assert!(timeout(2 * MOMENT, grant.awaiting(std::future::pending::<()>())).await.is_err());
     assert_eq!(budget.free_bytes(), DEFAULT_BYTES - response_cost(PAGE_BYTES_MIN));
 
     let _others = largest_responses(&budget);
@@ -195,7 +197,7 @@ async fn a_call_is_moving_at_the_minimum_rate_and_for_a_while_behind_other_calls
             advance(Duration::from_millis(999)).await;
         }
         assert_eq!(call.is_moving(since, tokio::time::Instant::now()), is_moving, "{bytes_per_second} {seconds}");
-        advance(PAUSE_MAX).await;
+        advance(transfer_time(UNSENT_BYTES_MAX)).await;
         assert!(!call.is_moving(since, tokio::time::Instant::now()));
     }
 }

@@ -4,22 +4,16 @@
 
 use super::page::{Claim, Page, SharedPage};
 use anabranch_cluster::{FeedId, FeedPage, FeedPoll, FeedReply, MemberId, ReadRequest};
-use anabranch_runtime::MemoryBudget;
+use anabranch_runtime::{MOMENT, MemoryBudget, SLOW_AFTER};
 use anabranch_types::{Counter, Monotonic};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::task::{Poll, Waker};
-use std::time::Duration;
 
 /// The most joins, and the most departures, in one poll. This keeps a poll within a message of the read stream.
 const NEWS_MAX: usize = 256;
 /// A member is dismissed once it has this many pages, or more than its next read may return.
 const QUEUED_PAGES_MAX: usize = 64;
-/// An older page may no longer end at the tip, so its age counts as the reader's lag. It exceeds the default pause
-/// between KCL's events, because some processors wait for a lag of 0.
-const FRESH_FOR: Duration = Duration::from_millis(250);
-/// An older page is dropped, because the memory of a queue cannot be reclaimed, and its records may expire.
-const KEPT_FOR: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(super) struct Members {
@@ -130,7 +124,7 @@ impl Members {
         }
 
         if now >= self.expire_at {
-            self.expire_at = now + KEPT_FOR;
+            self.expire_at = now + SLOW_AFTER;
             self.left.extend(self.by_id.extract_if(.., |_, member| member.is_over(now)).map(|(id, _)| id));
         }
         woken
@@ -159,8 +153,9 @@ impl Members {
 }
 
 impl Member {
+    /// An old page is dropped, because the memory of a queue cannot be reclaimed, and its records may expire.
     fn is_over(&self, now: Monotonic) -> bool {
-        self.queue.front().map_or(self.is_dismissed, |(_, queued_at)| now >= *queued_at + KEPT_FOR)
+        self.queue.front().map_or(self.is_dismissed, |(_, queued_at)| now >= *queued_at + SLOW_AFTER)
     }
 
     /// Returns whether it has queued the page and has space for another.
@@ -183,8 +178,9 @@ impl Member {
         });
         let (last, (claim, queued_at)) = fitting.enumerate().last()?;
 
+        // An older page may no longer end at the tip, so its age counts as the reader's lag.
         let age = now.saturating_sub(*queued_at);
-        let is_newest = last + 1 == self.queue.len() && age < FRESH_FOR;
+        let is_newest = last + 1 == self.queue.len() && age < MOMENT;
         let waited_ms = if is_newest { 0 } else { (age.as_millis() as u64).max(1) };
         let millis_behind_latest = claim.page.reply.millis_behind_latest.saturating_add(waited_ms);
 

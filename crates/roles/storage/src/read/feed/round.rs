@@ -7,18 +7,17 @@ use crate::read::own_copy::{permits_for, scan_in_memory, scan_with_permit};
 use crate::read::{empty_reply, grant, scan_permits};
 use crate::shared_state::SharedState;
 use crate::tier::extension::must_wait;
-use anabranch_cluster::{FeedPage, FeedReply, LeaderRead, MemberId, ReadReply, ReadRequest};
+use anabranch_cluster::{FeedPage, FeedReply, LeaderRead, MemberId, QUICK_REPLY_BYTES, ReadReply, ReadRequest};
 use anabranch_shard::{ShardNo, ShardState};
 use anabranch_types::{Counter, Monotonic, NodeId};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A reply of this size starts no further shard. It never exceeds twice this size.
-const FULL_BYTES: usize = 1 << 20;
-/// Each page counts this much more, which bounds the number of scans.
+/// Each page counts this much more than its records, which bounds the number of scans.
 const PAGE_BYTES: usize = 1 << 10;
-/// How long all scans that need a permit and a thread may delay the reply.
-const BLOCKING_MAX: Duration = Duration::from_millis(100);
+/// How long a reply may wait for what is not in this replica's memory: for all its scans of the store, or on a follower
+/// for a committed record to be applied.
+pub(in crate::read) const BLOCKING_MAX: Duration = Duration::from_millis(100);
 
 pub(super) struct Round<'a> {
     host: &'a HostedGroup,
@@ -34,8 +33,9 @@ impl<'a> Round<'a> {
         Round { host, shared: host.shared(), begun: host.monotonic(), follower, reply, bytes: 0 }
     }
 
+    /// A full reply starts no further shard. It never exceeds twice that size.
     pub fn is_full(&self) -> bool {
-        self.bytes >= FULL_BYTES
+        self.bytes >= QUICK_REPLY_BYTES as usize
     }
 
     pub fn finish(self, tip: Option<Counter>, has_more: bool) {
@@ -88,7 +88,7 @@ impl<'a> Round<'a> {
         let is_unusual = matches!(shard.state, ShardState::Sealed { .. })
             || shard.cut.is_some_and(|cut| request.from <= cut.counter)
             || state.has_moved(request.shard.stream, request.shard.shard);
-        (!is_unusual && self.bytes + found.records.plain_bytes() <= 2 * FULL_BYTES).then_some(found)
+        (!is_unusual && self.bytes + found.records.plain_bytes() <= 2 * QUICK_REPLY_BYTES as usize).then_some(found)
     }
 
     async fn scan_store(&self, no: ShardNo, request: ReadRequest) -> Option<ReadReply> {

@@ -3,6 +3,7 @@ use anabranch_cluster::{Attempt, ReadReply, RecordOut, ShardKey};
 use anabranch_types::{GroupId, ShardId, StreamUid, Timestamp};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
+use std::time::Duration;
 
 const READERS: usize = 3;
 const MEMORY_BYTES: usize = 4_000;
@@ -199,7 +200,7 @@ fn each_member_pays_for_a_shared_page_until_it_is_sent_or_stale() {
     assert_eq!(are_charged(), [false, true]);
 
     members.next_poll(FeedId(1));
-    members.receive(FeedReply::empty(1), Monotonic::ZERO + KEPT_FOR);
+    members.receive(FeedReply::empty(1), Monotonic::ZERO + SLOW_AFTER);
     assert_eq!(are_charged(), [false, false]);
     assert_eq!(members.next_poll(FeedId(1)).unwrap().left, [ids[1]]);
 }
