@@ -2,7 +2,7 @@
 
 use super::held::{Held, Printed, visibility_seconds};
 use super::settle::{Outcome, settle};
-use super::{QueueName, VISIBILITY_SECONDS_MAX, describe};
+use super::{BATCH_MAX, QueueName, VISIBILITY_SECONDS_MAX, describe};
 use crate::attachment::time_text;
 use crate::output::note;
 use crate::printer::{Ending, Format, Output, Printer};
@@ -10,17 +10,20 @@ use crate::temporary::{is_key_unavailable, pause};
 use crate::values::seconds;
 use anabranch_client::proto::{QueueRecord, ReceiveQueueRecordsRequest};
 use anabranch_client::{Client, Error, ErrorKind, unpack_aggregate};
+use anabranch_runtime::MOMENT;
 use anyhow::Context;
 use clap::{Args, value_parser};
 use futures::FutureExt;
 use serde::Serialize;
 use std::collections::HashSet;
 use std::future::pending;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 
 /// Small, because a slow reader of the output keeps these records from other workers.
-const RECORDS_PER_CALL: u64 = 100;
+const RECORDS_PER_CALL: usize = 100;
+/// An output is fast once it has taken more than a pipe holds, at a rate of [`BATCH_MAX`] records in a moment.
+const FAST_OUTPUT_BYTES: usize = 128 << 10;
 /// How long a stop waits for a call that probably returns records. They would stay hidden for their whole timeout.
 const RESPONSE_GRACE: Duration = Duration::from_secs(2);
 
@@ -111,10 +114,13 @@ async fn print_all(
     let mut unacknowledged = HashSet::new();
     let mut last_error = None;
     let mut has_backlog = false;
+    let mut fast_bytes = 0_usize;
     while !stop.is_cancelled() {
+        // Most of a call's cost on the server does not depend on its size.
+        let limit = if fast_bytes > FAST_OUTPUT_BYTES { BATCH_MAX } else { RECORDS_PER_CALL };
         let request = ReceiveQueueRecordsRequest {
             queue_arn: arn.to_owned(),
-            limit: Some(RECORDS_PER_CALL.min(wanted - received) as u32),
+            limit: Some((limit as u64).min(wanted - received) as u32),
             wait: span(args.wait),
             visibility_timeout: args.visibility_timeout.and_then(span),
         };
@@ -146,6 +152,9 @@ async fn print_all(
         }
 
         let lines = lines(printer, &records, !args.ack);
+        let bytes: usize = lines.iter().map(Vec::len).sum();
+        let fast_until = Instant::now() + MOMENT * limit as u32 / BATCH_MAX as u32;
+        let is_full = records.len() >= RECORDS_PER_CALL;
         let handles: Vec<_> = records.iter().map(|record| record.receipt_handle.clone()).collect();
         if let Some((output, sender)) = &held {
             // Its receiver reports why it has ended.
@@ -163,6 +172,7 @@ async fn print_all(
                 ending.complete();
             }
         }
+        fast_bytes = if is_full && Instant::now() < fast_until { fast_bytes.saturating_add(bytes) } else { 0 };
         if received >= wanted {
             ending.complete();
         }
