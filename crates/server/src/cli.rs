@@ -98,7 +98,7 @@ pub struct DevArgs {
     /// Pause between small fan-out events for KCL, in milliseconds. 0 sends each write at once [default: 200].
     #[arg(long, env = "ANABRANCH_KCL_EVENT_INTERVAL_MS", value_name = "MILLISECONDS")]
     pub kcl_event_interval_ms: Option<u64>,
-    /// Keep data in a temporary directory that is deleted on exit.
+    /// Keep data in a temporary directory that is deleted on exit, and never sync it.
     #[arg(long, env = "ANABRANCH_EPHEMERAL", value_parser = BoolishValueParser::new())]
     pub ephemeral: bool,
     /// Create this stream at startup if it does not exist. Repeatable.

@@ -18,4 +18,5 @@ pub mod open_files;
 pub mod operations;
 pub mod parent;
 pub mod run;
+pub mod syncs;
 mod workers;

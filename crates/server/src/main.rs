@@ -2,7 +2,7 @@
 
 use anabranch_server::cli::{Cli, Command, ConfigCommand};
 use anabranch_server::config::{ConfigError, EXAMPLE};
-use anabranch_server::{commands, parent};
+use anabranch_server::{commands, parent, syncs};
 use std::io::Write;
 use std::process::ExitCode;
 
@@ -55,6 +55,9 @@ fn execute(command: Command) -> anyhow::Result<()> {
     match command {
         Command::Dev(args) => {
             parent::end_with_parent(args.ephemeral)?;
+            if args.ephemeral {
+                syncs::skip();
+            }
             match args.nodes {
                 Some(nodes) => commands::dev_cluster::run(&args, nodes),
                 None => commands::serve::serve(&commands::config::of_dev(*args)?),

@@ -69,3 +69,11 @@ def both_addresses_of_localhost_are_served(node: Node) -> None:
     except OSError:
         pytest.skip("this machine has no IPv6")
     assert "StreamNames" in clients.kinesis(node.api.replace("127.0.0.1", "[::1]")).list_streams()
+
+
+def only_an_ephemeral_node_filters_its_syncs(start_node: Start, tmp_path: Path) -> None:
+    def filters(node: Node) -> int:
+        status = Path(f"/proc/{node.process.pid}/status").read_text()
+        return int(status.partition("Seccomp_filters:")[2].split()[0])
+
+    assert filters(start_node("--ephemeral", environment={"TMPDIR": str(tmp_path)})) == filters(start_node()) + 1
