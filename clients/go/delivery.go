@@ -11,6 +11,9 @@ import (
 	pb "anabranch/anabranchv1"
 )
 
+// Calls that start this soon after a check of the lease share it. A pause just after any check has the same effect.
+const sharedCheckTime = 20 * time.Microsecond
+
 // deliver leaves a failure of the application's code in handlerErr.
 func (m *membership) deliver(ctx context.Context, l *lease, next work) error {
 	m.puts.isDelivering.Store(true)
@@ -43,6 +46,7 @@ func (m *membership) call(ctx context.Context, l *lease, next work) error {
 	}()
 
 	now := time.Now()
+	isChecked := false
 	for rest := next.records; len(rest) > 0; {
 		batch := rest
 		end := next.end
@@ -51,8 +55,10 @@ func (m *membership) call(ctx context.Context, l *lease, next work) error {
 			end = rest[0].position()
 		}
 		rest = rest[len(batch):]
-		if isHeld, err := m.enter(ctx, l, now); !isHeld {
-			return err
+		if !isChecked {
+			if isHeld, err := m.enter(ctx, l, now); !isHeld {
+				return err
+			}
 		}
 		running.first = batch[0].SequenceNumber
 		running.last = end.sequenceNumber
@@ -62,6 +68,12 @@ func (m *membership) call(ctx context.Context, l *lease, next work) error {
 		puts := m.puts.endCall(running.shardID, running.first, running.last)
 		running.first = ""
 
+		if isChecked = len(rest) > 0 && time.Since(now) < sharedCheckTime && ctx.Err() == nil; isChecked {
+			m.mutex.Lock()
+			l.process(end, puts)
+			m.mutex.Unlock()
+			continue
+		}
 		now = time.Now()
 		if took, hasLapsed := m.exit(l, end, puts, now); m.takesBatches {
 			m.batchSize.learn(len(batch), took, m.leaseTime, hasLapsed)
