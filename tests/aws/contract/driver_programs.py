@@ -17,8 +17,8 @@ In Python and Go, `copy_to` names a stream into which the handler also puts each
 `producer STREAM` puts each input line under its first word. At the end it prints `stored SHARD SEQUENCE_NUMBER` or
 `failed MESSAGE` for each, and exits with 1 if any failed.
 
-`waiting_producer STREAM` has a linger of an hour. It puts one input line at a time, waits for its result, and prints its
-sequence number.
+`waiting_producer STREAM` has a linger of an hour. It puts one input line at a time, waits for its result, and prints
+its sequence number.
 
 All read ANABRANCH_ENDPOINT. The Rust programs are examples of the client's crate.
 """

@@ -237,7 +237,8 @@ def _trickle(side, stream):
     with contextlib.ExitStack() as stack:
         processes = {}
         for job in ("read", "write"):
-            processes[job] = stack.enter_context(subprocess.Popen(side.words(job, stream, count), stdout=subprocess.PIPE))
+            words = side.words(job, stream, count)
+            processes[job] = stack.enter_context(subprocess.Popen(words, stdout=subprocess.PIPE))
             stack.callback(processes[job].kill)
         time.sleep(TRICKLE_SECONDS)
         before = {job: _cpu_seconds(process) for job, process in processes.items()}

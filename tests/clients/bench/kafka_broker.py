@@ -70,7 +70,8 @@ log.segment.delete.delay.ms=300
 log.initial.task.delay.ms=0
 """)
     java = ["java", *_constant("BROKER_JVM").split(), "-cp", _jars()]
-    programs.run(*java, "kafka.tools.StorageTool", "format", "--cluster-id", _constant("CLUSTER_ID"), "--config", config)
+    cluster = ["--cluster-id", _constant("CLUSTER_ID")]
+    programs.run(*java, "kafka.tools.StorageTool", "format", *cluster, "--config", config)
     with subprocess.Popen([*java, "kafka.Kafka", config]) as broker:
         try:
             wait_until(lambda: _listens(address), "Kafka listens", seconds=120)
