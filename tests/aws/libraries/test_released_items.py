@@ -50,7 +50,7 @@ def no_released_item_has_disappeared_or_changed(language):
     [
         ("python", "anabranch_client/_worker.py", "int = 500", "int = 501", "Worker.__init__: max_records=500"),
         ("python", "anabranch_client/_worker.py", "def stop(self)", "def stop(self, now)", "Worker.stop: requires ()"),
-        ("python", "anabranch_client/_records.py", "epoch: int", "epoch: int\n    lag: int = 0", "Record: is exactly"),
+        ("python", "anabranch_client/_records.py", "epoch: int", "epoch: str", "Record: is exactly"),
         pytest.param("go", "worker.go", ") RunBatches(", ") Batches(", "Worker: RunBatches", marks=pytest.mark.slow),
     ],
 )

@@ -33,9 +33,9 @@ def signature_facts(function):
 
 def class_facts(cls):
     yield from (f"extends {base.__name__}" for base in cls.__mro__[1:] if not base.__name__.startswith("_"))
-    if issubclass(cls, tuple):
-        # Programs unpack a tuple, so it cannot get another field.
-        types = cls.__annotations__
+    if hasattr(cls, "_fields"):
+        # Programs unpack it, so it cannot get another field.
+        types = cls.__annotations__ | cls.__new__.__annotations__
         yield f"is exactly ({', '.join(f'{name} {type_name(types[name])}' for name in cls._fields)})"
     elif dataclasses.is_dataclass(cls):
         yield from (f"has {field.name}" for field in dataclasses.fields(cls))
