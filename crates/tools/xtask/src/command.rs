@@ -30,7 +30,7 @@ usage: cargo xtask <command>
   bench connections     measure the memory of idle connections (10 minutes)
   bench consumers       measure consumer groups and conditional writes on three nodes (2 minutes)
   bench clients         compare our clients with KPL and MultiLangDaemon (2 minutes)
-  bench libraries       compare the Python and Go libraries with the AWS SDKs (5 minutes)
+  bench libraries       compare our clients with those of Kafka and the AWS SDKs (10 minutes)
   bench agent           measure the agent's memory with 100 files (1 minute)
   bench catalog         compare the CPU time of CreateStream at 100 and 10,000 streams (up to 5 minutes)
   bench backup          measure the lag of a continuous backup, and two restores
