@@ -79,7 +79,7 @@ def kcl_gets_every_record_of_a_kpl_whose_stream_becomes_auto(shared_node, tmp_pa
     ):
         consumer.start(java(KCL.folder(), "Consumer", name, name, "worker-1"))
         program = java(project.folder() / module, f"-Djava.io.tmpdir={tmp_path}", "Producer", shared_node.tls, name)
-        kpl = producer.start(program)
+        kpl = producer.start(program, AWS_CA_BUNDLE=str(shared_node.data_dir / "tls/self-signed.crt"))
         print(first, file=kpl.stdin, flush=True)
         consumer.wait_for_lines([first])
         kinesis.update_stream_record_distribution_strategy(StreamARN=arn, RecordDistributionStrategy="AUTO")

@@ -17,7 +17,7 @@ RECORD_BYTES = 10_000_000
 @pytest.mark.parametrize("is_polling", [False, True], ids=["fan-out", "polling"])
 def five_applications_get_each_record_and_waste_little_of_their_link(start_node, tmp_path, is_polling):
     KCL.build()
-    api = start_node("--no-limits").api
+    api = start_node("off").api
     stream = Stream(api).create(2)
     stream.client.update_max_record_size(StreamARN=stream.summary()["StreamARN"], MaxRecordSizeInKiB=10_240)
     for number in range(RECORDS):
@@ -38,5 +38,7 @@ def five_applications_get_each_record_and_waste_little_of_their_link(start_node,
             application.wait_for(lambda own=application: len(own.lines()) >= RECORDS, "all records")
             numbers = [int(line.split()[1]) for line in application.output.read_text().splitlines()]
             assert sorted(numbers) == list(range(RECORDS))
-        assert APPLICATIONS * RECORDS * RECORD_BYTES > 0.8 * link.received()
+        # The SDK polls in CBOR, but subscribes in JSON, whose data is base64.
+        encoded_bytes = RECORD_BYTES if is_polling else RECORD_BYTES * 4 / 3
+        assert APPLICATIONS * RECORDS * encoded_bytes > 0.8 * link.received()
     assert "\nanabranch_memory_claimed_back_total 0\n" in page(api, "/metrics")

@@ -26,6 +26,7 @@ use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::task::Poll;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -64,6 +65,8 @@ struct Shared {
     allowance: Arc<Semaphore>,
     /// Limits the large reads of all clients to half of the budget. The rest is for puts and small reads.
     large_reads: Pool,
+    /// A quarter more, for the addresses that have little of that half. One slow link would otherwise hold up all others.
+    other_large_reads: Pool,
     /// Limits the lengths that clients have declared before their signatures could be verified. It holds no memory.
     claims: Pool,
     /// The largest cost that a read has lacked since the last [`MemoryBudget::restore_reserve`].
@@ -104,6 +107,7 @@ impl MemoryBudget {
             pressure,
             allowance: Arc::new(Semaphore::new(bytes_max / ALLOWANCE_DIVISOR)),
             large_reads: Pool::new(bytes_max / 2, Pressure::default()),
+            other_large_reads: Pool::new(bytes_max / 4, Pressure::default()),
             claims: Pool::new(bytes_max / 2, Pressure::default()),
             lacking: AtomicUsize::new(0),
             has_rejected: AtomicBool::new(false),
@@ -315,12 +319,15 @@ impl Charge {
 }
 
 /// Awaits `wait`, and calls `nag` at once and then every second while it lasts. Cancel-safe if `wait` is.
-async fn nagging(wait: impl Future<Output = ()>, mut nag: impl FnMut()) {
+async fn nagging<T>(wait: impl Future<Output = T>, mut nag: impl FnMut()) -> T {
     let mut wait = pin!(wait);
-    while futures::poll!(&mut wait).is_pending() {
+    loop {
+        if let Poll::Ready(output) = futures::poll!(&mut wait) {
+            return output;
+        }
         nag();
-        if timeout(SLOW_AFTER, &mut wait).await.is_ok() {
-            return;
+        if let Ok(output) = timeout(SLOW_AFTER, &mut wait).await {
+            return output;
         }
     }
 }

@@ -16,8 +16,8 @@ use std::path::{Path, PathBuf};
 
 /// Version 1 lacks some fields, and opens with their defaults.
 const VERSION: u32 = 2;
-/// Replacing a smaller document costs no more than a journal.
-const JOURNALED_BYTES_MIN: usize = 16 << 10;
+/// A smaller document fits in one page, so its replacement writes no more than an entry of the journal.
+const JOURNALED_BYTES_MIN: usize = 4 << 10;
 
 #[derive(Debug, thiserror::Error)]
 pub enum CheckpointError {

@@ -4,7 +4,7 @@
 //! page, as far as there is room without a wait. A read never waits while it holds a grant, so grants cannot deadlock.
 
 use super::{
-    BudgetExhausted, Charge, ClientWait, Held, LIGHT_BYTES, MemoryBudget, Outflow, UNCHARGED_BYTES_MAX, nagging,
+    BudgetExhausted, Charge, ClientWait, Held, LIGHT_BYTES, MemoryBudget, Outflow, Shared, UNCHARGED_BYTES_MAX, nagging,
 };
 use crate::pool::{Class, Pool, PressureKind, Share};
 use crate::read_times::{MOMENT, SLOW_AFTER};
@@ -69,13 +69,27 @@ impl MemoryBudget {
 
         let class = charge.class_for(cost);
         if class == Class::Bulk {
-            let large_reads = &self.shared.large_reads;
-            let mut gate = large_reads.open(self.clients(), None);
-            nagging(gate.grow_as(class, cost.min(large_reads.capacity())), || self.note_lack(cost)).await;
-            charge.gate = Some(gate);
+            charge.gate = Some(nagging(self.among_large_reads(cost), || self.note_lack(cost)).await);
         }
         charge.wait_for(class, cost).await;
         Ok(Grant::of(charge, true))
+    }
+
+    /// Waits for a share of `cost`, in whichever pool of large reads has room first.
+    async fn among_large_reads(&self, cost: usize) -> Share {
+        let Shared { large_reads, other_large_reads, .. } = &*self.shared;
+        let take = async |pool: &Pool| {
+            let mut gate = pool.open(self.clients(), self.address);
+            gate.grow_as(Class::Bulk, cost.min(pool.capacity())).await;
+            gate
+        };
+        let at_address = large_reads.holdings().into_iter().filter(|holding| holding.address == self.address);
+        let is_light = at_address.map(|holding| holding.amount).sum::<u64>() <= LIGHT_BYTES as u64;
+        tokio::select! {
+            biased;
+            gate = take(large_reads) => gate,
+            gate = take(other_large_reads), if is_light && cost <= other_large_reads.capacity() => gate,
+        }
     }
 
     /// Like [`MemoryBudget::grant`], if there is room now. It evicts nothing.
@@ -109,7 +123,7 @@ impl Charge {
             return self.share.try_grow_to(cost);
         }
         let large_reads = &self.budget.shared.large_reads;
-        let mut gate = self.gate.take().unwrap_or_else(|| large_reads.open(self.budget.clients(), None));
+        let mut gate = self.gate.take().unwrap_or_else(|| large_reads.open(self.budget.clients(), self.budget.address));
         let before = gate.amount();
         let has_grown = gate.try_grow_as(class, cost) && self.share.try_grow_as(class, cost);
         if !has_grown {

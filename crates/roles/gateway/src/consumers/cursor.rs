@@ -13,7 +13,7 @@ use crate::resolve::shard_read_failed;
 use crate::shard_calls::WAIT_MIN;
 use anabranch_api::{ApiError, ChildShard, EncodedEvent, ReadRecords, RequestContext, TrimGap, messages};
 use anabranch_catalog::{Shard, StreamMap};
-use anabranch_cluster::{Attempt, ClusterView, NodeError, ReadReply, ReadRequest, ShardKey, SubscriptionRead};
+use anabranch_cluster::{Attempt, Cause, ClusterView, NodeError, ReadReply, ReadRequest, ShardKey, SubscriptionRead};
 use anabranch_runtime::{Grant, MOMENT, MemoryBudget, Outflow, PAGE_BYTES_MIN};
 use anabranch_types::limits::GET_RECORDS_COUNT_MAX;
 use anabranch_types::{Counter, Monotonic};
@@ -111,15 +111,18 @@ impl Cursor {
         cursor
     }
 
-    /// Makes the first read of a subscription, which claims its consumer's slot.
+    /// Makes the first read of a subscription, which claims its consumer's slot. It waits for no memory, because the
+    /// client may read its other subscriptions only after this one has begun. A later read then claims the slot.
     ///
     /// # Errors
     /// Those of [`anabranch_cluster::StorageNode::read`].
     pub async fn begin(&mut self, deadline: Monotonic) -> Result<(), NodeError> {
         let mut request = self.request(WAIT_MIN);
         request.subscription.iter_mut().for_each(|subscription| subscription.begins = true);
-        let waits_until = self.gateway.env.clock.monotonic() + self.gateway.time_left(deadline) / 2;
-        self.first = self.read(request, waits_until, deadline).await?;
+        self.first = match self.read(request, self.gateway.env.clock.monotonic(), deadline).await {
+            Err(NodeError::Unavailable(Cause::NoMemory)) => None,
+            page => page?,
+        };
         Ok(())
     }
 

@@ -320,3 +320,17 @@ async fn the_end_of_a_shard_is_delivered_with_its_children_once_they_are_open() 
     assert_eq!(children, [(ShardId(1), vec![ShardId(0)]), (ShardId(2), vec![ShardId(0)])]);
     assert_eq!(subscription.next_event().await, Ok(None));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_subscription_begins_at_once_although_its_first_read_must_wait_for_memory() {
+    let mut subscribed = subscribed(ScriptedReads::scripted(|_, _| (Duration::ZERO, Ok(reply(1, 3))))).await;
+    let memory = anabranch_runtime::MemoryBudget::new(1 << 20);
+    subscribed.world.gateway.options_mut().memory = memory.clone();
+    let all = memory.charge(1 << 20).expect("it is free");
+
+    let begun = subscribed.elapsed();
+    let mut subscription = subscribed.open(IteratorStart::TrimHorizon).await.expect("a consumer and a shard");
+    assert_eq!(subscribed.elapsed(), begun);
+    drop(all);
+    assert_eq!(subscribed.told(&mut subscription).await.0, "<1><2>");
+}

@@ -101,6 +101,19 @@ fn a_slow_link_with_a_thousand_batches_leaves_room_for_its_stream_at_another_add
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_largest_records_of_one_slow_link_hold_up_no_reader_at_another_address() {
+    let budget = MemoryBudget::new(DEFAULT_BYTES);
+    let at = |host, uid| budget.of_client(Holder::Stream(StreamUid(uid)), Some([10, 0, 0, host].into()));
+    let _slow: Vec<_> = (1..4).map(|uid| at(1, uid).try_grant(10 * MIB).expect("there is room")).collect();
+    let mut waiting = Box::pin(at(1, 4).grant(10 * MIB));
+    for _ in 0..3 {
+        assert!(futures::poll!(&mut waiting).is_pending());
+        let _other = at(2, 9).grant(10 * MIB).now_or_never().expect("it does not wait").expect("it fits");
+        assert!(budget.free_bytes() >= DEFAULT_BYTES / 4);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_late_reply_keeps_only_what_its_read_has_waited_for() {
     let budget = MemoryBudget::new(DEFAULT_BYTES);
     let grant = stream(&budget, 1).try_grant(PAGE_BYTES_MIN).expect("it fits");
