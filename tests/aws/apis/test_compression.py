@@ -122,7 +122,8 @@ def small_and_random_records_stay_plain_and_encrypted_ones_follow_compressed_one
     assert _versions(_follow(node.api, stream).chunks) == [PLAIN, PLAIN, COMPRESSED]
     client.start_stream_encryption(StreamName=stream, EncryptionType="KMS", KeyId="alias/aws/kinesis")
     _put(node.api, stream)
-    assert [record.data for record in _follow(node.api, stream).records] == payloads + EVENTS
+    assert _versions(_follow(node.api, stream).chunks) == [PLAIN, PLAIN, COMPRESSED, PLAIN, PLAIN]
+    assert _data(node.api, stream) == payloads + EVENTS
 
 
 def a_trim_within_a_chunk_erases_its_frame_and_counts_plain_bytes(start_node):
@@ -144,8 +145,8 @@ def a_trim_within_a_chunk_erases_its_frame_and_counts_plain_bytes(start_node):
 
 
 @pytest.mark.parametrize("kind", ["create", "salvage"])
-def a_backup_is_plain_and_a_restore_compresses_only_from_level_21(start_node, tmp_path, kind):
-    old = start_node("--stream=orders:1")
+def a_backup_of_level_29_is_plain_and_a_restore_compresses_only_from_level_21(start_node, tmp_path, kind):
+    old = start_node("--stream=orders:1", "--feature-level=29")
     _put(old.api, "orders")
     if kind == "salvage":
         old.stop()

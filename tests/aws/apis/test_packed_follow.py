@@ -57,4 +57,4 @@ def a_packed_call_receives_encrypted_records_in_plaintext(node, client, stream):
     written += _put(client, stream, [30, 40, 50])
 
     found, fields = _follow(node, stream, {"trim_horizon": {}}, PACKED)
-    assert ([(number, key, data) for number, _, key, data in found], fields) == (written, {"records"})
+    assert ([(number, key, data) for number, _, key, data in found], fields) == (written, {"chunks"})

@@ -221,7 +221,9 @@ def a_release_is_upgraded_under_load_rolled_back_upgraded_again_and_finished(pee
         _check(last, "returned", tokens)
         operator(first).output("put", "returned-jobs", stdin=COMPRESSIBLE)
         operator(first).output("backup", "create", tmp_path / "backups")
-        programs.run(release, "backup", "verify", tmp_path / "backups")
+        operator(first).output("backup", "verify", tmp_path / "backups")
+        rejected = programs.run(release, "backup", "verify", tmp_path / "backups", check=False)
+        assert "too new: it has format version 4" in rejected.stdout + rejected.stderr
 
         if waits:
             _assert_no_rollback(cluster, first, release)
