@@ -88,7 +88,8 @@ fn build_image(workspace: &Workspace, out: &Path) -> anyhow::Result<()> {
 
 /// Copies the files of `deploy/packages/build` from each platform's folder to `out`, and returns their names.
 fn collect(platforms: &Path, out: &Path) -> anyhow::Result<Vec<String>> {
-    let mut sources = vec![platforms.join(LINUX[0].0).join(chart(VERSION))];
+    // Every Linux platform builds these, and they suit all.
+    let mut sources = Vec::from([chart(VERSION), npm_tarball()].map(|name| platforms.join(LINUX[0].0).join(name)));
     for (platform, architecture) in LINUX {
         let folder = platforms.join(platform);
         sources.push(folder.join(archive(platform)));
@@ -144,6 +145,10 @@ fn chart(version: &str) -> String {
     format!("anabranch-{version}.tgz")
 }
 
+fn npm_tarball() -> String {
+    format!("anabranch-client-{VERSION}.tgz")
+}
+
 fn image(version: &str) -> String {
     format!("anabranch-{version}-image.tar")
 }
@@ -168,6 +173,14 @@ mod tests {
     fn a_pre_release_has_the_name_under_which_github_serves_it() {
         let name = asset_name(Path::new("linux-x86_64/anabranch_1.0.0~rc.1_amd64.deb")).unwrap();
         assert_eq!(name, "anabranch_1.0.0.rc.1_amd64.deb");
+    }
+
+    #[test]
+    fn the_tarball_has_the_name_that_npm_gives_it() {
+        let manifest = include_str!("../../../../clients/typescript/package.json");
+        let manifest: serde_json::Value = serde_json::from_str(manifest).unwrap();
+        let [name, version] = ["name", "version"].map(|field| manifest[field].as_str().unwrap());
+        assert_eq!(npm_tarball(), format!("{name}-{version}.tgz"));
     }
 
     fn steps(workflow: &str) -> Vec<Command> {
@@ -196,7 +209,7 @@ mod tests {
             fs::write(platforms.join(platform).join(&name), platform).unwrap();
             platforms.join(platform).join(name)
         };
-        let mut required = vec![create(LINUX[0].0, chart(VERSION))];
+        let mut required = vec![create(LINUX[0].0, chart(VERSION)), create(LINUX[0].0, npm_tarball())];
         for (platform, architecture) in LINUX {
             required.push(create(platform, archive(platform)));
             required.push(create(platform, format!("anabranch_{}_{architecture}.deb", VERSION.replace('-', "~"))));
