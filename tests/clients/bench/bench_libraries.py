@@ -46,6 +46,7 @@ TRICKLE_SHARDS = 256
 TRICKLE_PER_SECOND = 1000
 TRICKLE_SECONDS = 5
 WORKER_MIB_MAX = 120
+WORKER_SECONDS = int(os.environ.get("BENCH_SECONDS", "60"))
 
 _against_kafka = pytest.mark.skipif(bool(REVISION), reason="BENCH_AGAINST compares only with that revision")
 
@@ -311,10 +312,12 @@ console.log(/VmHWM:(.*)kB/.exec(readFileSync('/proc/self/status', 'utf8'))[1] / 
 def a_typescript_worker_serves_14_shards_in_little_memory(node, prepare):
     """Also reports the peak while it catches up, which depends on how far V8 lets its garbage grow."""
     writer = Side(_command("python", programs.ROOT, None), "library")
-    trickled = TRICKLE_PER_SECOND * 60
+    trickled = TRICKLE_PER_SECOND * WORKER_SECONDS
 
     def peak_mib(stream, count):
-        return float(programs.run("node", "-e", PEAK_MEMORY, stream, count, cwd=typescript_library.built()).stdout)
+        command = ["node", "-e", PEAK_MEMORY, stream, str(count)]
+        timeout = WORKER_SECONDS + programs.SECONDS_MAX
+        return float(subprocess.check_output(command, cwd=typescript_library.built(), timeout=timeout))
 
     with _stream(node.api, 14) as stream:
         prepare(node.api, 1000, RATES_PER_SECOND=TRICKLE_PER_SECOND)
