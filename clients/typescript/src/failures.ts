@@ -8,7 +8,7 @@ const LOG_INTERVAL_MS = 1000;
 const UNTAKEN_MAX = 1 << 20;
 
 /** Waits for the records below the number `end`. */
-export interface Flush {
+interface Flush {
   readonly end: number;
   error: AnabranchError | undefined;
 }

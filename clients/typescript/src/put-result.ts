@@ -19,7 +19,7 @@ export interface StoredRange {
 }
 
 /** The state of a record that a call has left without a result. */
-export interface Retry {
+interface Retry {
   cause?: AnabranchError;
   /** When it was first sent with an unknown outcome. */
   unknownSince?: number;
