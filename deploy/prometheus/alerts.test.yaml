@@ -193,9 +193,9 @@ tests:
   - name: a disk that fills slowly is not reported
     interval: 1m
     input_series:
-      - series: anabranch_disk_available_bytes{job="anabranch", instance="a"}
+      - series: anabranch_disk_free_for_puts_bytes{job="anabranch", instance="a"}
         values: 3000x59 3000-20x120
-      - series: anabranch_disk_available_bytes{job="anabranch", instance="b"}
+      - series: anabranch_disk_free_for_puts_bytes{job="anabranch", instance="b"}
         values: 3000-1x180
     alert_rule_test:
       - {alertname: AnabranchDiskFillingUp, eval_time: 90m}

@@ -34,14 +34,14 @@ fn implementation(service: &ServiceDescriptor) -> String {
     let module = snake_case(name);
     let methods: String = service.methods().map(|method| forwarding(&module, &method)).collect();
     let allow = r#"#[allow(clippy::useless_conversion, reason = "a handler may return a whole response")]"#;
-    format!("{allow}\n#[tonic::async_trait]\nimpl latest::{module}_server::{name} for Call {{\n{methods}}}\n\n")
+    format!("{allow}\n#[tonic::async_trait]\nimpl v1::{module}_server::{name} for Call {{\n{methods}}}\n\n")
 }
 
 fn forwarding(module: &str, method: &MethodDescriptor) -> String {
     let name = method.name();
     let handler = snake_case(name);
-    let output = format!("latest::{}", method.output().name());
-    let mut input = format!("latest::{}", method.input().name());
+    let output = format!("v1::{}", method.output().name());
+    let mut input = format!("v1::{}", method.input().name());
     if method.is_client_streaming() {
         input = format!("tonic::Streaming<{input}>");
     }

@@ -6,8 +6,6 @@ use tonic_prost_build::Builder;
 
 /// A symbolic link, which `cargo package` replaces with the files.
 const ROOT: &str = "proto";
-/// The public API of release 0.2.0, which the Rust client exports. Only its comments may change.
-const FROZEN: &str = "frozen";
 const CODEC: &str = "crate::codec::ReservingCodec";
 const PEER: &[&str] = &["anabranch/peer/v1/peer.proto"];
 /// The public API. Its descriptors are embedded in the binary for gRPC reflection.
@@ -27,34 +25,15 @@ const PUBLIC: &[&str] = &[
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed={ROOT}");
-    println!("cargo::rerun-if-changed={FROZEN}");
     let out = PathBuf::from(std::env::var_os("OUT_DIR").ok_or("cargo sets OUT_DIR")?);
-    generator(&out)?.compile_fds(protox::compile(PEER, [ROOT])?)?;
+    generator(&out).compile_fds(protox::compile(PEER, [ROOT])?)?;
     let mut compiler = protox::Compiler::new([ROOT])?;
     compiler.include_imports(true).include_source_info(true).open_files(PUBLIC)?;
     std::fs::write(out.join("public.bin"), compiler.encode_file_descriptor_set())?;
-    generator(&out)?.compile_fds(compiler.file_descriptor_set())?;
-    generate_frozen(&out)
+    Ok(generator(&out).compile_fds(compiler.file_descriptor_set())?)
 }
 
 /// Callers bring their own transport. `bytes` fields become zero-copy slices of the input.
-fn generator(out: &Path) -> std::io::Result<Builder> {
-    std::fs::create_dir_all(out)?;
-    Ok(tonic_prost_build::configure().build_transport(false).bytes(".").codec_path(CODEC).out_dir(out))
-}
-
-/// `Streams` gets default methods, because implementations for 0.1.0 lack two of them. It needs a pass of its own:
-/// that option would remove the associated types of the services that have streaming methods.
-fn generate_frozen(out: &Path) -> Result<(), Box<dyn Error>> {
-    let files = PUBLIC.iter().filter(|file| Path::new(FROZEN).join(file).exists());
-    let mut descriptors = protox::compile(files, [FROZEN])?;
-    for file in &mut descriptors.file {
-        file.service.retain(|service| service.name() != "Streams");
-    }
-    generator(&out.join("frozen"))?.compile_fds(descriptors)?;
-    generator(&out.join("frozen_streams"))?
-        .extern_path(".anabranch.v1", "crate::v1")
-        .generate_default_stubs(true)
-        .compile_fds(protox::compile(["anabranch/v1/streams.proto"], [FROZEN])?)?;
-    Ok(())
+fn generator(out: &Path) -> Builder {
+    tonic_prost_build::configure().build_transport(false).bytes(".").codec_path(CODEC).out_dir(out)
 }

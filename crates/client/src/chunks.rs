@@ -1,7 +1,6 @@
 //! Requests and unpacks the chunks in which the server stores records.
 
-use crate::{Error, ErrorKind, Record};
-use anabranch_proto::latest;
+use crate::{Error, ErrorKind, Record, proto};
 use anabranch_types::{ChunkList, SequenceNumber};
 use bytes::Bytes;
 use std::fmt::Display;
@@ -9,7 +8,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use tonic::Request;
 use tonic::metadata::MetadataValue;
 
-/// A read that accepts chunks, compressed or not. Older servers know only the first key, or neither.
+/// A read that accepts chunks, compressed or not.
 pub(crate) fn request<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
     request.metadata_mut().insert("anabranch-packed", MetadataValue::from_static("1"));
@@ -18,7 +17,7 @@ pub(crate) fn request<T>(message: T) -> Request<T> {
 }
 
 /// The records of a response, from whichever field has them.
-pub(crate) fn records(plain: Vec<latest::Record>, packed: Option<latest::PackedRecords>) -> Result<Vec<Record>, Error> {
+pub(crate) fn records(plain: Vec<proto::Record>, packed: Option<proto::PackedRecords>) -> Result<Vec<Record>, Error> {
     match packed {
         // As one list, so that the limit of its expanded size covers the whole response.
         Some(packed) => of_list(packed.chunks.concat().into(), &packed.sequence_number_base),
@@ -27,15 +26,15 @@ pub(crate) fn records(plain: Vec<latest::Record>, packed: Option<latest::PackedR
 }
 
 /// Takes the records of a message of Follow, from whichever field has them.
-pub(crate) fn take_records(message: &mut latest::FollowResponse) -> Result<Vec<Record>, Error> {
+pub(crate) fn take_records(message: &mut proto::FollowResponse) -> Result<Vec<Record>, Error> {
     if message.chunks.is_empty() {
         return Ok(of_messages(std::mem::take(&mut message.records)));
     }
     of_list(std::mem::take(&mut message.chunks), &message.sequence_number_base)
 }
 
-fn of_messages(plain: Vec<latest::Record>) -> Vec<Record> {
-    let record = |latest::Record { sequence_number, arrival, partition_key, data }| {
+fn of_messages(plain: Vec<proto::Record>) -> Vec<Record> {
+    let record = |proto::Record { sequence_number, arrival, partition_key, data }| {
         let arrival = arrival.and_then(|time| time.try_into().ok()).unwrap_or(UNIX_EPOCH);
         Record::whole(sequence_number.into(), partition_key.into(), data, arrival)
     };
@@ -64,7 +63,7 @@ fn invalid(reason: impl Display) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use anabranch_proto::latest::FollowResponse;
+    use crate::proto::FollowResponse;
     use anabranch_types::{Chunks, Counter, RecordOut, ShardEpoch, ShardId, Timestamp};
 
     #[test]
@@ -75,7 +74,7 @@ mod tests {
         let chunks = Chunks::from_iter([record]).into_lists()[0].bytes().clone();
         let sequence_number_base = SequenceNumber::base(epoch).to_string();
         let packed = FollowResponse { chunks: chunks.clone(), sequence_number_base, ..FollowResponse::default() };
-        let plain = latest::Record {
+        let plain = proto::Record {
             sequence_number: SequenceNumber::of_record(epoch, counter, arrival).to_string(),
             arrival: Some(prost_types::Timestamp { seconds: 1_742_000_009, nanos: 45_000_000 }),
             partition_key: "kä".to_owned(),

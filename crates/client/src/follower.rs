@@ -3,13 +3,12 @@
 use crate::aggregation::ShardListing;
 use crate::client::Pauses;
 use crate::expiry::CachedRetention;
-use crate::latest::convert;
 use crate::poller::{Calls, Poller};
+use crate::proto;
 use crate::proto::starting_position::{Here, Start as At};
 use crate::proto::{ChildShard, FollowRequest, GetShardIteratorRequest, StartingPosition};
 use crate::read_metrics::KeyWait;
 use crate::{Client, Connection, Error, ErrorKind, Record, TrimGap, chunks, stream_ref};
-use anabranch_proto::latest;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -88,7 +87,7 @@ pub(crate) struct Message {
 #[derive(Debug)]
 struct Call {
     connection: Connection,
-    messages: Streaming<latest::FollowResponse>,
+    messages: Streaming<proto::FollowResponse>,
     /// Whether the call may end while it waits for a message. Behind the tip, that would discard a part of one, and a
     /// slow link might never deliver it.
     can_move: bool,
@@ -97,8 +96,8 @@ struct Call {
 impl Call {
     async fn open(client: &Client, request: FollowRequest) -> Result<Call, Error> {
         let connection = client.connect().await?;
-        let request = chunks::request::<latest::FollowRequest>(convert(&request));
-        let opened = client.unless_crawling(&connection, connection.latest_records().follow(request)).await;
+        let request = chunks::request(request);
+        let opened = client.unless_crawling(&connection, connection.records().follow(request)).await;
         let opened = opened.map_err(|status| client.failed(&connection, status))?;
         let messages = client.succeeded(&connection, opened);
         Ok(Call { connection, messages, can_move: false })
@@ -210,16 +209,16 @@ impl Follower {
 
         self.trimmed = packed.trimmed.take().and_then(TrimGap::parse);
         let records = chunks::take_records(&mut packed).inspect_err(|_| self.call = None)?;
-        let child_shards = packed.child_shards.iter().map(convert).collect();
+        let child_shards = std::mem::take(&mut packed.child_shards);
         Ok(Some(Message { records, millis_behind_latest: packed.millis_behind_latest, child_shards }))
     }
 
-    async fn poll(&mut self) -> Result<Option<latest::FollowResponse>, Error> {
+    async fn poll(&mut self) -> Result<Option<proto::FollowResponse>, Error> {
         let FollowRequest { stream, shard_id, position } = self.request();
         self.poller.receive(&self.client, &GetShardIteratorRequest { stream, shard_id, position }).await
     }
 
-    async fn receive_streamed(&mut self) -> Result<Option<latest::FollowResponse>, Error> {
+    async fn receive_streamed(&mut self) -> Result<Option<proto::FollowResponse>, Error> {
         loop {
             let call = match &mut self.call {
                 Some(call) => call,

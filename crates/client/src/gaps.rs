@@ -1,8 +1,8 @@
 //! The records that a consumer group or KCL application loses to expiry. The response is newer than [`proto`](crate::proto).
 
-use crate::{Client, Connection, Error, group_ref, latest};
-use anabranch_proto::latest::describe_consumer_group_response::ExpiryGap as Gap;
-use anabranch_proto::latest::{DescribeConsumerGroupRequest, DescribeConsumerGroupResponse};
+use crate::proto::describe_consumer_group_response::ExpiryGap as Gap;
+use crate::proto::{DescribeConsumerGroupRequest, DescribeConsumerGroupResponse};
+use crate::{Client, Connection, Error, group_ref};
 use std::time::{Duration, SystemTime};
 
 /// The records that arrived in this period have expired unprocessed. There were none if the shard was idle.
@@ -19,7 +19,6 @@ pub struct ExpiryGap {
 
 impl Client {
     /// Returns the gaps after the checkpoints of a consumer group or, with `kcl`, of a KCL application.
-    /// A node before 0.5.0 reports none.
     ///
     /// # Errors
     /// If the stream, the group or the lease table does not exist.
@@ -32,7 +31,7 @@ impl Client {
     }
 
     /// Returns the time until such a reader loses records, if a shutdown has delayed their expiry. With `None`, that
-    /// time is the retention period minus the largest lag. A node before 0.6.0 reports no delay.
+    /// time is the retention period minus the largest lag.
     ///
     /// # Errors
     /// If the stream, the group or the lease table does not exist.
@@ -47,8 +46,8 @@ impl Client {
         name: &str,
         kcl: bool,
     ) -> Result<DescribeConsumerGroupResponse, Error> {
-        let group = group_ref(stream, name).as_ref().map(latest::convert);
-        let send = |c: Connection, request| async move { c.latest_groups().describe_consumer_group(request).await };
+        let group = group_ref(stream, name);
+        let send = |c: Connection, request| async move { c.groups().describe_consumer_group(request).await };
         self.call(DescribeConsumerGroupRequest { group, kcl, backlog: false }, send).await
     }
 }

@@ -48,7 +48,6 @@ mod expiry;
 mod follower;
 mod gaps;
 mod kcl;
-mod latest;
 mod patience;
 mod poller;
 mod producer;
@@ -66,8 +65,8 @@ mod verify;
 /// For the web console and channels. It is not part of the stable API.
 #[doc(hidden)]
 pub use aggregation::{Ancestry, decode as unpack_aggregate, visit as visit_aggregate};
-/// The generated messages and stubs, for [`Client::call`]. They keep the shape that they had in 0.2.0. For newer fields
-/// and methods, use the methods of [`Client`], or the stubs of [`anabranch_proto::latest`] over a [`Connection`].
+/// The generated messages and stubs, for [`Client::call`]. They may gain fields, variants and methods in any release, so
+/// build a message with `..Default::default()`, and match with `..` or a `_` arm.
 pub use anabranch_proto::v1 as proto;
 pub use anabranch_types::StreamCap;
 pub use client::Client;

@@ -1,8 +1,8 @@
 //! Reads a shard with unary calls when no streaming call is available for it.
 
 use crate::proto::GetShardIteratorRequest;
+use crate::proto::{FollowResponse, GetRecordsRequest, GetRecordsResponse, PackedRecords};
 use crate::{Client, Error, ErrorKind, chunks};
-use anabranch_proto::latest::{FollowResponse, GetRecordsRequest, GetRecordsResponse, PackedRecords};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -118,7 +118,7 @@ async fn read(
         }
     };
     let request = GetRecordsRequest { shard_iterator, limit: None, max_bytes: Some(POLL_BYTES_MAX) };
-    let mut records = connection.latest_records();
+    let mut records = connection.records();
     let call = records.get_records(chunks::request(request));
     let response = client.unless_crawling(&connection, call).await.map_err(failed)?;
     Ok(client.succeeded(&connection, response))

@@ -1,12 +1,12 @@
 //! Operations on the data that a stream keeps. They are newer than [`proto`](crate::proto).
 
-use crate::tier::{StreamTier, tier_in};
-use crate::{Client, Error, latest, stream_ref};
-use anabranch_proto::latest::streams_client::StreamsClient;
-use anabranch_proto::latest::{
+use crate::proto::streams_client::StreamsClient;
+use crate::proto::{
     DescribeStreamStorageRequest, LimitsMode, SetShortRetentionRequest, StreamRef, UpdateStreamCapRequest,
     UpdateStreamProtectionRequest,
 };
+use crate::tier::{StreamTier, tier_in};
+use crate::{Client, Error, stream_ref};
 use anabranch_types::StreamCap;
 use std::num::NonZeroU64;
 use std::time::Duration;
@@ -30,11 +30,10 @@ pub struct StreamStorage {
 }
 
 pub(crate) fn reference(stream: &str) -> Option<StreamRef> {
-    stream_ref(stream).as_ref().map(latest::convert)
+    stream_ref(stream)
 }
 
-/// These methods wait, retry and fail as [`Client::call`] does, and the changes as [`Client::call_once`]. Each also
-/// fails if the node is older than 0.3.0.
+/// These methods wait, retry and fail as [`Client::call`] does, and the changes as [`Client::call_once`].
 impl Client {
     /// Measures a stream's stored bytes, and returns them with its cap and protection.
     pub async fn describe_stream_storage(&self, stream: &str) -> Result<StreamStorage, Error> {

@@ -1,10 +1,10 @@
 //! Operations on a stream's records in object storage. They are newer than [`proto`](crate::proto).
 
+use crate::proto::streams_client::StreamsClient;
+use crate::proto::update_local_retention_request::Setting;
+use crate::proto::{self, GiveUpTierRangeRequest, UpdateLocalRetentionRequest, VerifyTierRequest};
 use crate::storage::reference;
 use crate::{Client, Error};
-use anabranch_proto::latest::streams_client::StreamsClient;
-use anabranch_proto::latest::update_local_retention_request::Setting;
-use anabranch_proto::latest::{self, GiveUpTierRangeRequest, UpdateLocalRetentionRequest, VerifyTierRequest};
 use std::time::Duration;
 
 /// The part of a stream that is in object storage.
@@ -52,7 +52,7 @@ pub struct TierRange {
     pub is_given_up: bool,
 }
 
-pub(crate) fn tier_in(tier: latest::StreamTier) -> StreamTier {
+pub(crate) fn tier_in(tier: proto::StreamTier) -> StreamTier {
     StreamTier {
         local_retention: tier.local_retention.and_then(|span| span.try_into().ok()),
         tiered_bytes: tier.tiered_bytes,
@@ -61,12 +61,12 @@ pub(crate) fn tier_in(tier: latest::StreamTier) -> StreamTier {
     }
 }
 
-fn range_in(range: latest::TierRange) -> TierRange {
-    let latest::TierRange { first_sequence_number, last_sequence_number, reason, is_given_up } = range;
+fn range_in(range: proto::TierRange) -> TierRange {
+    let proto::TierRange { first_sequence_number, last_sequence_number, reason, is_given_up } = range;
     TierRange { first_sequence_number, last_sequence_number, reason, is_given_up }
 }
 
-/// Only an operator may call these methods. Each fails if the node is older than 0.3.0.
+/// Only an operator may call these methods.
 impl Client {
     /// Moves a stream's records to the tier, and keeps them on disk for `local_retention`, in whole seconds. `None` stops
     /// that, and leaves the tiered records readable.

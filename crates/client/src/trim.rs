@@ -1,10 +1,9 @@
 //! Removes a stream's oldest records.
 
-use crate::latest::convert;
+use crate::proto::streams_client::StreamsClient;
+use crate::proto::trim_stream_request::Before;
+use crate::proto::{self, DescribeTrimRequest, TrimStreamRequest};
 use crate::{Client, Error, stream_ref};
-use anabranch_proto::latest::streams_client::StreamsClient;
-use anabranch_proto::latest::trim_stream_request::Before;
-use anabranch_proto::latest::{self, DescribeTrimRequest, TrimStreamRequest};
 use anabranch_types::SequenceNumber;
 use std::time::SystemTime;
 
@@ -51,7 +50,7 @@ pub struct TrimGap {
 }
 
 impl TrimGap {
-    pub(crate) fn parse(gap: latest::TrimGap) -> Option<Self> {
+    pub(crate) fn parse(gap: proto::TrimGap) -> Option<Self> {
         let last = SequenceNumber::parse(&gap.last_sequence_number).ok()?;
         Some(TrimGap { last, last_arrival: gap.last_arrival?.try_into().ok()? })
     }
@@ -76,7 +75,7 @@ impl Client {
             TrimPoint::Time(time) => Before::Time(time.into()),
             TrimPoint::SequenceNumber(number) => Before::SequenceNumber(number),
         };
-        let request = TrimStreamRequest { stream: stream_ref(stream).as_ref().map(convert), before: Some(before) };
+        let request = TrimStreamRequest { stream: stream_ref(stream), before: Some(before) };
         let done =
             self.call(request, |c, request| async move { StreamsClient::new(c).trim_stream(request).await }).await?;
         Ok(Trim { id: done.trim, shard_count: done.shard_count })
@@ -87,7 +86,7 @@ impl Client {
     /// # Errors
     /// That of the last attempt.
     pub async fn describe_trim(&self, stream: &str, id: u64) -> Result<Vec<ErasingNode>, Error> {
-        let request = DescribeTrimRequest { stream: stream_ref(stream).as_ref().map(convert), trim: id };
+        let request = DescribeTrimRequest { stream: stream_ref(stream), trim: id };
         let described =
             self.call(request, |c, request| async move { StreamsClient::new(c).describe_trim(request).await });
         let nodes = described.await?.nodes.into_iter();

@@ -47,8 +47,6 @@ const NOT_DATA: [&str; 8] = [
 /// Marks that the node has had the catalog. It is stored next to the identity, so that losing the subdirectories cannot
 /// make the node bootstrap its cluster again.
 const BOOTSTRAPPED_FILE: &str = "bootstrapped";
-/// The marker's location in older data directories.
-const LEGACY_BOOTSTRAPPED_FILE: &str = "groups/bootstrapped";
 
 /// The entries that belong to one identity. The identity is last, so that a crash repeats their removal.
 const OF_IDENTITY: [&str; 4] = ["log", "groups", BOOTSTRAPPED_FILE, IDENTITY_FILE];
@@ -180,8 +178,7 @@ impl DataDir {
 
     /// Whether the node has ever had the catalog.
     pub fn is_bootstrapped(&self) -> bool {
-        let marks = [BOOTSTRAPPED_FILE, LEGACY_BOOTSTRAPPED_FILE];
-        marks.iter().any(|mark| self.path().join(mark).exists())
+        self.path().join(BOOTSTRAPPED_FILE).exists()
     }
 
     /// Whether the directory has the state of any group but the catalog.

@@ -162,11 +162,8 @@ groups:
           summary: "{{ $labels.instance }} rejects puts because its disk is full."
           runbook: docs/operations/runbook.md#anabranchdiskfull
 
-      # Nodes before 0.5.0 export only the available bytes.
       - alert: AnabranchDiskFillingUp
-        expr: >-
-          predict_linear(anabranch_disk_free_for_puts_bytes{job="anabranch"}[1h], 6 * 3600) < 0
-          or predict_linear(anabranch_disk_available_bytes{job="anabranch"}[1h], 6 * 3600) < 0
+        expr: predict_linear(anabranch_disk_free_for_puts_bytes{job="anabranch"}[1h], 6 * 3600) < 0
         for: 30m
         labels: {severity: warning}
         annotations:

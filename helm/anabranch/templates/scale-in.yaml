@@ -16,11 +16,6 @@
 {{- else }}
 {{- $endpoints = append $endpoints (printf "http://%s:4567" (include "anabranch.plaintextHost" .)) }}
 {{- end }}
-{{- /* Version 0.1 accepts only one endpoint. */}}
-{{- $isFirstVersion := regexMatch `^v?0\.1\.` (toString .Values.image.tag) }}
-{{- if $isFirstVersion }}
-{{- $endpoints = slice $endpoints 0 1 }}
-{{- end }}
 {{- $command := dict "root" . "args" $args "endpoint" (join "," $endpoints) }}
 {{- $job := dict "root" . "seconds" (add $timeout 300) }}
 {{- $count := dict "name" "ANABRANCH_POD_COUNT" "valueFrom" (dict "configMapKeyRef" (dict "name" (printf "%s-scale-in" $name) "key" "replicas")) }}
@@ -70,10 +65,6 @@ DNS and that count, which includes unscheduled pods. The final dot keeps the res
 {{- $env = append $env (dict "name" "ANABRANCH_INSTALLED_TEMPLATES" "valueFrom" $installed) }}
 {{- end }}
 {{- $events := ternary "pre-rollback" "pre-upgrade,pre-rollback" $isOffline }}
-{{- /* Version 0.1 always needs a running cluster, so an upgrade that may be a repair skips it. */}}
-{{- with and $isFirstVersion (lookup "apps/v1" "StatefulSet" .Release.Namespace $set) }}
-{{- $events = ternary $events "pre-rollback" (gt (int .spec.replicas) $keep) }}
-{{- end }}
 {{- $patch := dict "spec" (dict "containers" (list (dict "name" "anabranch" "env" $env))) }}
 {{- if $usesTls }}
 {{- include "anabranch.merge" (list $patch (include "anabranch.installedCertificate" . | fromYaml)) }}

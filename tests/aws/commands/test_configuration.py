@@ -71,15 +71,6 @@ def a_server_starts_from_variables_alone_and_warns_once_of_unknown_ones(member):
     assert _warnings(server) == [f"WARNING: `anabranch server` ignores these variables: {', '.join(injected)}"]
 
 
-def the_first_released_example_still_starts(member):
-    example = Path(__file__).parents[1] / "fixtures" / "released-example.toml"
-    ports = {"ANABRANCH_SERVER_LISTEN": "127.0.0.1:0", "ANABRANCH_SERVER_TLS_LISTEN": "127.0.0.1:0"}
-    key = {"ANABRANCH_SERVER_ACCESS_KEY": clients.ACCESS_KEY, "ANABRANCH_SERVER_SECRET_KEY": clients.SECRET_KEY}
-    server = member("server", "--config", str(example), **ports, **key).start()
-    assert clients.kinesis(server.api).list_streams()["StreamNames"] == []
-    assert "the access key anabranch is disabled" in _warnings(server)[0]
-
-
 def the_example_creates_a_cluster_only_on_request(run, member, tmp_path):
     (tmp_path / "node.toml").write_text(run("config", "example").stdout)
     ports = {"ANABRANCH_SERVER_LISTEN": "127.0.0.1:0", "ANABRANCH_SERVER_TLS_LISTEN": "127.0.0.1:0"}

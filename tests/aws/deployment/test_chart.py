@@ -255,11 +255,10 @@ def the_scale_in_hook_keeps_the_new_count_and_calls_a_pod_that_stays():
     assert container["env"][0]["value"].startswith("http://anabranch-storage-0.anabranch-nodes.ns.svc.")
 
 
-def an_upgrade_that_removes_no_pod_skips_the_hook_only_with_an_image_of_0_1():
+def the_hook_runs_before_every_upgrade_and_rollback():
     live = [_render(OWN_SECRETS | {"replicas": 5})["StatefulSet/anabranch"]]
-    for tag, count, runs in [("", 5, True), ("0.1.0", 5, False), ("0.1.0", 4, True)]:
-        job = _job(_render(OWN_SECRETS | {"replicas": count, "image": {"tag": tag}}, live=live), "scale-")
-        assert job["metadata"]["annotations"]["helm.sh/hook"] == "pre-upgrade," * runs + "pre-rollback"
+    job = _job(_render(OWN_SECRETS | {"replicas": 5}, live=live), "scale-")
+    assert job["metadata"]["annotations"]["helm.sh/hook"] == "pre-upgrade,pre-rollback"
 
 
 def a_rollback_needs_the_cluster_only_if_it_removes_pods(node, tmp_path):

@@ -1,9 +1,9 @@
 """The libraries keep their released names, signatures, fields and defaults.
 
-`released/` lists them for each release. Edit a list only for a break that the changelog's required actions have.
-To add one, run this in the checkout of the release:
+`released/` lists those of the last release. Edit a list only for a break that the changelog's required actions have.
+To replace the lists, run this in the checkout of the release:
 
-    python tests/aws/libraries/test_released_items.py 0.7
+    python tests/aws/libraries/test_released_items.py
 
 Go's types show no defaults, so clients/go/defaults_test.go has those.
 """
@@ -35,7 +35,7 @@ def _facts(text):
 
 
 def _released(language):
-    return _facts("".join(path.read_text() for path in RELEASED.glob(f"{language}-*.txt")))
+    return _facts((RELEASED / f"{language}.txt").read_text())
 
 
 @pytest.mark.parametrize("language", DESCRIBE)
@@ -64,6 +64,4 @@ def an_incompatible_change_is_noticed(language, file, old, new, broken, tmp_path
 
 if __name__ == "__main__":
     for language in DESCRIBE:
-        known = _released(language)
-        added = [line for line in _describe(language).splitlines(keepends=True) if _facts(line) - known]
-        (RELEASED / f"{language}-{sys.argv[1]}.txt").write_text("".join(added))
+        (RELEASED / f"{language}.txt").write_text(_describe(language))

@@ -178,13 +178,12 @@ def a_request_has_the_name_and_the_attributes_of_the_conventions(start_node, col
         "messaging.operation.name": "PutRecords",
         "messaging.operation.type": "send",
         "messaging.batch.message_count": 3,
-        "anabranch.span.name": "aws_request",
         "operation": "PutRecords",
         "request_id": written["ResponseMetadata"]["RequestId"],
     }
     assert {"messaging.destination.name": STREAM, "messaging.operation.type": "receive"}.items() <= read.attributes.items()
     [call] = collector.named(f"{RECORDS}/PutRecords")
-    expected = {"rpc.system.name": "grpc", "rpc.method": call.name, "anabranch.span.name": "grpc_request"}
+    expected = {"rpc.system.name": "grpc", "rpc.method": call.name}
     assert (expected | {"messaging.destination.name": STREAM}).items() <= call.attributes.items()
 
 
@@ -255,7 +254,7 @@ def only_a_request_starts_a_trace(start_node, collector, sampler):
     queue.put(range(3))
     assert queue.acknowledge(queue.take(3)) == []
     node.stop()
-    assert {collector.ancestry(span)[-1].attributes["anabranch.span.name"] for span in collector.spans} == {"aws_request"}
+    assert {collector.ancestry(span)[-1].attributes["rpc.system.name"] for span in collector.spans} == {"aws-api"}
     assert "messaging.destination.name" in collector.named("Kinesis/ReceiveQueueRecords")[0].attributes
 
 

@@ -338,13 +338,3 @@ def changes_of_membership_do_not_end_the_wait_but_uptime_does(make_cluster, rele
     restart_all(lambda text: text.replace("[cluster]", "[cluster]\nupgrade_wait_seconds = 3"))
     newest = level_of(nodes.binary())
     wait_until(lambda: cluster.status(first.id)["cluster_feature_level"] == newest, "the end of the wait")
-
-
-def creating_an_auto_stream_on_a_release_succeeds_only_if_it_is_auto(start_node, monkeypatch, release):
-    with monkeypatch.context() as patch:
-        patch.setattr(nodes, "binary", lambda: release)
-        api = start_node().api
-    command = ["stream", "create", STREAM, "--on-demand", "--distribution", "auto", "--endpoint", api]
-    created = programs.run(nodes.binary(), *command, check=False, env=nodes.clean_environment())
-    is_auto = Commands(api).json("stream", "describe", STREAM)["record_distribution"] == "AUTO"
-    assert (created.returncode == 0, "too old for AUTO" in created.stderr) == (is_auto, not is_auto)

@@ -9,8 +9,6 @@ pub const NODE_LIST: &str = "/admin/v1/node/list";
 pub const NODE_STATE: &str = "/admin/v1/node/state";
 pub const NODE_SCALE_IN: &str = "/admin/v1/node/scale-in";
 pub const NODE_REJOIN: &str = "/admin/v1/node/rejoin";
-pub const NODE_CONFIRM_CLOCK: &str = "/admin/v1/node/confirm-clock";
-/// A path of its own, so that no older node can mistake a dry run for the confirmation.
 pub const NODE_CLOCK_PLAN: &str = "/admin/v1/node/clock-plan";
 pub const GROUP_LIST: &str = "/admin/v1/group/list";
 pub const GROUP_VERIFY: &str = "/admin/v1/group/verify";
@@ -25,17 +23,11 @@ pub const COMPARE_MAX: Duration = Duration::from_secs(22);
 #[serde(deny_unknown_fields)]
 pub struct Empty {}
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct ConfirmClock {
-    /// The caller's time, in milliseconds since 1970. The node's clock must agree with it.
-    pub now_ms: u64,
-}
-
-/// Like [`ConfirmClock`], but the response is a [`ClockPlan`].
+/// The response is a [`ClockPlan`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PlanClock {
+    /// The caller's time, in milliseconds since 1970. The node's clock must agree with it.
     pub now_ms: u64,
     /// Without it, nothing changes.
     #[serde(default)]
@@ -46,7 +38,7 @@ pub struct PlanClock {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockPlan {
     pub deleted: Vec<OverdueRecords>,
-    /// Those of protected streams. Below feature level 28, also those that share a group with one.
+    /// Those of protected streams.
     pub spared: Vec<OverdueRecords>,
     /// The groups that the call did not reach.
     pub unknown_groups: Vec<u32>,

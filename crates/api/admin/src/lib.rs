@@ -1,6 +1,6 @@
 //! The JSON documents that a node serves to the admin commands: those of the admin API, and `GET /status`.
 //!
-//! Commands and nodes of different versions work together. A response may gain optional fields, and nothing else may
+//! Commands and nodes work with those of the last release. A response may gain optional fields, and nothing else may
 //! change. Every request is idempotent, so a command may repeat it on another node.
 //!
 //! ```text
@@ -9,7 +9,6 @@
 //! POST /admin/v1/node/state   {"node": 3, "state": "draining"}      {}
 //! POST /admin/v1/node/scale-in {"node": 3}                          {}
 //! POST /admin/v1/node/rejoin  {}                                    {}
-//! POST /admin/v1/node/confirm-clock {"now_ms": 1742000000000}       {}
 //! POST /admin/v1/node/clock-plan {"now_ms": 1742000000000}          {"deleted": [records, …], …}
 //! POST /admin/v1/group/list   {}                                    {"groups": [group, …]}
 //! POST /admin/v1/group/verify {}                                    {"groups": [comparison, …]}

@@ -159,7 +159,7 @@ fn elements_in(element: Type, content: &[u8]) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use anabranch_proto::latest::{EnableEnhancedMonitoringRequest, PutEntry, PutRecordsRequest};
+    use anabranch_proto::v1::{EnableEnhancedMonitoringRequest, PutEntry, PutRecordsRequest};
     use proptest::prelude::*;
     use proptest::test_runner::RngSeed;
     use prost::encoding::bytes::encode;

@@ -20,7 +20,7 @@ mod trim;
 
 use crate::call::Call;
 use crate::streaming::{ResponseStream, StreamResult};
-use anabranch_proto::latest;
+use anabranch_proto::v1;
 use tonic::{Request, Response, Status};
 
 include!(concat!(env!("OUT_DIR"), "/services.rs"));

@@ -26,7 +26,7 @@ pub(crate) use streams::{filter_in, shard_out, status_out, summary_out};
 
 use crate::errors::CallError;
 use anabranch_api::{RequestContext, StreamSelector, messages};
-use anabranch_proto::latest as proto;
+use anabranch_proto::v1 as proto;
 use anabranch_types::{HashKeyRange, StreamArn, StreamName, Timestamp};
 use proto::stream_ref::By;
 use std::time::Duration;

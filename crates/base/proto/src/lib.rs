@@ -23,8 +23,7 @@ pub mod peer {
     }
 }
 
-/// The public API as release 0.2.0 had it, which is also `anabranch_client::proto`. It never changes, because a new
-/// field, variant or method would break struct literals, matches and trait implementations.
+/// The public API: `proto/anabranch/v1`. Its types may gain fields, variants and methods in any release.
 #[allow(
     clippy::pedantic,
     clippy::doc_markdown,
@@ -32,19 +31,6 @@ pub mod peer {
     reason = "generated; the proto files have the comments"
 )]
 pub mod v1 {
-    tonic::include_proto!("frozen/anabranch.v1");
-    tonic::include_proto!("frozen_streams/anabranch.v1");
-}
-
-/// The public API of this build: `proto/anabranch/v1`. It is compatible with [`v1`] on the wire, but its Rust types may
-/// gain fields, variants and methods in any release.
-#[allow(
-    clippy::pedantic,
-    clippy::doc_markdown,
-    clippy::too_many_lines,
-    reason = "generated; the proto files have the comments"
-)]
-pub mod latest {
     tonic::include_proto!("anabranch.v1");
 }
 

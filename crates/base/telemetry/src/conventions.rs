@@ -11,8 +11,6 @@ use std::sync::atomic::Ordering;
 use tracing::Span;
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
-/// The name that a renamed span has in logs.
-const LOG_NAME: &str = "anabranch.span.name";
 /// The conventions' value for a method or an error outside the known ones.
 pub const OTHER: &str = "_OTHER";
 
@@ -55,7 +53,6 @@ pub fn record_rpc(span: &Span, system: RpcSystem, method: impl FnOnce() -> Optio
         exported.set_attribute(KeyValue::new("rpc.system.name", system));
         exported.set_attribute(KeyValue::new("rpc.method", method.unwrap_or_else(|| OTHER.to_owned())));
         exported.set_attributes(client.map(|address| KeyValue::new("client.address", address.to_string())));
-        exported.set_attributes(span.metadata().map(|metadata| KeyValue::new(LOG_NAME, metadata.name())));
     });
 }
 

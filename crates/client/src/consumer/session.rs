@@ -6,13 +6,11 @@ use super::queue::{Item, Received, Stop};
 use super::tenure::Tenure;
 use crate::chunks;
 use crate::client::Pauses;
-use crate::follower::{Followers, KEY_PAUSE};
-use crate::latest::convert;
+use crate::follower::Followers;
 use crate::patience::{Patience, unless_late};
 use crate::proto::consume_response::{Event, Granted, Heartbeat, Unreadable};
 use crate::proto::{self, ConsumeRequest, ConsumeResponse, LeaveRequest, RenewRequest, Worker};
 use crate::{Client, Connection, Error, ErrorKind, TrimGap, group_ref, stream_ref};
-use anabranch_proto::latest::{self, consume_response::Event as LatestEvent};
 use anabranch_runtime::transfer_time;
 use anabranch_types::limits::RECORD_BYTES_MAX;
 use futures::future::BoxFuture;
@@ -88,6 +86,8 @@ impl Group {
     async fn join(&self) -> Result<Call, Error> {
         let ConsumerConfig { stream, group, worker_name, start, lease_time, .. } = &self.config;
         let request = ConsumeRequest {
+            // Without a number, the server would start with small batches, for workers that renew only between them.
+            max_records: self.config.max_records.map_or(u32::MAX, NonZeroU32::get),
             group: group_ref(stream, group),
             worker_name: worker_name.clone(),
             start: Some((*start).into()),
@@ -107,18 +107,16 @@ impl Group {
         drop(control.connect().await);
         *self.control.lock() = control;
 
-        // Without a number, the server would start with small batches, for workers that renew only between them.
-        let max_records = self.config.max_records.map_or(u32::MAX, NonZeroU32::get);
-        let mut request = chunks::request(latest::ConsumeRequest { max_records, ..convert(&request) });
+        let mut request = chunks::request(request);
         request.metadata_mut().insert("anabranch-report-start", tonic::metadata::MetadataValue::from_static("1"));
         let opening = async {
-            let mut events = connection.latest_groups().consume(request).await?.into_inner();
+            let mut events = connection.groups().consume(request).await?.into_inner();
             events.message().await.map(|first| (events, first))
         };
         let opened = timeout(JOIN_TIMEOUT, opening).await;
         let (events, first) = opened.map_err(|_| Status::unavailable("the join got no response"))??;
 
-        let Some(Event::Heartbeat(first)) = first.and_then(|first| convert::<ConsumeResponse>(&first).event) else {
+        let Some(Event::Heartbeat(first)) = first.and_then(|first| first.event) else {
             return Err(Status::unavailable("the server sent no heartbeat"));
         };
         let membership = watch::Sender::new(Membership::of(first));
@@ -146,7 +144,7 @@ impl Membership {
 /// One Consume call.
 struct Call {
     connection: Connection,
-    events: Streaming<latest::ConsumeResponse>,
+    events: Streaming<ConsumeResponse>,
     /// From the last heartbeat.
     membership: watch::Sender<Membership>,
 }
@@ -276,12 +274,6 @@ impl Session {
                 self.keep_for_successor(lease);
             }
 
-            // A node of 0.2.0 ends the call instead of reporting one shard as unreadable.
-            if error.is_key_unavailable() {
-                let _waiting = group.followers.client.monitor.wait_for_key("unknown", &error);
-                sleep(KEY_PAUSE).await;
-                continue;
-            }
             if !error.is_retryable() && error.kind() != ErrorKind::LeaseLost {
                 return error;
             }
@@ -387,7 +379,7 @@ impl Session {
     }
 
     /// Fails if the node is silent for too long. It owes a heartbeat three times per lease time.
-    async fn next_message(&mut self, call: &mut Call) -> Result<Option<latest::ConsumeResponse>, Status> {
+    async fn next_message(&mut self, call: &mut Call) -> Result<Option<ConsumeResponse>, Status> {
         let limit = call.membership.borrow().lease_time / 3 + LATE_HEARTBEAT;
         let excuses = |since| self.patience.excuses(since, limit + transfer_time(RECORD_BYTES_MAX as usize));
         let next = self.group.followers.client.unless_crawling(&call.connection, call.events.message());
@@ -396,19 +388,17 @@ impl Session {
     }
 
     /// Queues records and their gaps, and returns any other event.
-    async fn queue_records(&self, message: latest::ConsumeResponse) -> Result<Option<Event>, Error> {
+    async fn queue_records(&self, message: ConsumeResponse) -> Result<Option<Event>, Error> {
         let (lease, item) = match message.event {
-            Some(LatestEvent::Records(read)) => {
+            Some(Event::Records(read)) => {
                 let records = chunks::records(read.records, read.packed)?;
                 (read.lease, Some(Item::Records(Received::new(records, read.millis_behind_latest))))
             }
-            Some(LatestEvent::Trimmed(trimmed)) => {
-                (trimmed.lease, trimmed.gap.and_then(TrimGap::parse).map(Item::Trimmed))
-            }
-            _ => return Ok(convert::<ConsumeResponse>(&message).event),
+            Some(Event::Trimmed(trimmed)) => (trimmed.lease, trimmed.gap.and_then(TrimGap::parse).map(Item::Trimmed)),
+            other => return Ok(other),
         };
         if let Some((lease, item)) = lease.zip(item) {
-            self.push(&convert(&lease), item).await;
+            self.push(&lease, item).await;
         }
         Ok(None)
     }
@@ -474,7 +464,7 @@ impl Session {
 }
 
 async fn renew_once(group: &Group, worker: Option<Worker>) -> Result<(), Error> {
-    let request = RenewRequest { worker };
+    let request = RenewRequest { worker, handover_time: None };
     group.control().call(request, |c, request| async move { c.groups().renew(request).await }).await.map(drop)
 }
 
@@ -491,10 +481,10 @@ async fn prolong_handovers(group: &Group, membership: watch::Receiver<Membership
     loop {
         group.revoked.notified().await;
         let Some(time) = group.config.handover_time.filter(|time| *time > HANDOVER_TIME) else { continue };
-        let worker = membership.borrow().worker.as_ref().map(convert);
-        let request = latest::RenewRequest { worker, handover_time: time.try_into().ok() };
+        let worker = membership.borrow().worker.clone();
+        let request = RenewRequest { worker, handover_time: time.try_into().ok() };
         // The next confirmation repeats it, also for a new leader.
-        drop(group.control().call(request, |c, request| async move { c.latest_groups().renew(request).await }).await);
+        drop(group.control().call(request, |c, request| async move { c.groups().renew(request).await }).await);
     }
 }
 

@@ -19,9 +19,9 @@ use super::failures::Failure;
 use super::lane::{Entry, Lane, Location, Outcome, Pending, Round};
 use super::{ProducerConfig, ProducerMetrics, Retry, UserRecord, Writer};
 use crate::aggregation::{self, ENVELOPE_BYTES, part_bytes};
+use crate::proto::{self, ProduceSpan};
 use crate::proto::{ProduceBatch, ProduceWriter};
 use crate::{Error, ErrorKind};
-use anabranch_proto::latest::{self, ProduceSpan};
 use anabranch_proto::packed_batch::PackedRecord;
 use anabranch_types::limits::RECORD_BYTES_DEFAULT;
 use anabranch_types::{HashKey, HashKeyRange, Monotonic, WriterId};
@@ -493,7 +493,7 @@ impl<T> Batcher<T> {
         if records.len() > 1 {
             aggregate = Some(aggregation::encode(records.iter().map(|pending| &pending.record)));
             let hash_keys = HashKeyRange::spanning(records.iter().map(|pending| pending.hash))
-                .map(|span| latest::HashKeyRange { start: span.start().to_string(), end: span.end().to_string() });
+                .map(|span| proto::HashKeyRange { start: span.start().to_string(), end: span.end().to_string() });
             self.spans.push(ProduceSpan { number: self.next_number, hash_keys });
         }
 

@@ -10,10 +10,10 @@ use super::{ProducerConfig, ProducerMetrics, QUEUE_LENGTH, Retry, UserRecord};
 use crate::client::Pauses;
 use crate::connection::MESSAGE_BYTES_MAX;
 use crate::patience::{PATIENT_TIME, Patience};
-use crate::{Client, Connection, Error, ErrorKind, latest, stream_ref};
-use anabranch_proto::latest::produce_request::Step;
-use anabranch_proto::latest::records_client::RecordsClient;
-use anabranch_proto::latest::{AcknowledgeFailure, ProduceBatch, ProduceOpen, ProduceRequest, ProduceResponse};
+use crate::proto::produce_request::Step;
+use crate::proto::records_client::RecordsClient;
+use crate::proto::{AcknowledgeFailure, ProduceBatch, ProduceOpen, ProduceRequest, ProduceResponse};
+use crate::{Client, Connection, Error, ErrorKind, stream_ref};
 use anabranch_runtime::{OsRandom, Random, transfer_time};
 use anabranch_types::Monotonic;
 use bytes::Bytes;
@@ -242,7 +242,7 @@ impl Driver {
         }
 
         let failure = response.failed.iter().find(|failed| failed.blocked_by.is_none());
-        let error = failure.and_then(|failed| failed.error.as_ref()).map(latest::error);
+        let error = failure.and_then(|failed| failed.error.clone()).map(Error::from);
         if let Some(error) = error.filter(|error| self.config.retry.applies_to(error)) {
             tracing::warn!(stream = self.config.stream, %error, "writing failed; retrying");
         }
@@ -325,7 +325,7 @@ impl Driver {
         self.batcher.advance(now);
         while let Some(batch) = self.batcher.take(now) {
             let spans = std::mem::take(&mut self.batcher.spans);
-            self.request(Step::Batch(ProduceBatch { spans, ..latest::batch(batch) }));
+            self.request(Step::Batch(ProduceBatch { spans, ..batch }));
         }
 
         if self.call.is_none() && self.batcher.metrics.records_pending > 0 {
@@ -365,7 +365,7 @@ impl Driver {
             Retry::Forever => SERVER_RETRY,
         };
         ProduceOpen {
-            stream: stream_ref(&self.config.stream).as_ref().map(latest::convert),
+            stream: stream_ref(&self.config.stream),
             stream_uid: self.stream_uid.unwrap_or(0),
             record_timeout: record_timeout.try_into().ok(),
             writer_id: self.writer_id.clone(),

@@ -3,9 +3,9 @@
 use super::batcher::{Batcher, Identity};
 use super::lane::Location;
 use super::*;
+use crate::proto::{self, ProduceCredits, ProduceFailed, ProduceResponse, ProduceSpan, ProduceStored};
 use crate::proto::{ProduceBatch, ProduceRecord, PutEntry};
 use crate::{Record, aggregation, record};
-use anabranch_proto::latest::{self, ProduceCredits, ProduceFailed, ProduceResponse, ProduceSpan, ProduceStored};
 use anabranch_proto::packed_batch::{PackedRecord, unpack};
 use anabranch_runtime::{Random, SeededRandom};
 use anabranch_types::{HashKey, HashKeyRange, Monotonic};
@@ -36,8 +36,8 @@ fn cost(entry: &PutEntry) -> u64 {
     (entry.partition_key.len() + entry.data.len()) as u64
 }
 
-fn error(code: &str) -> latest::Error {
-    latest::Error { code: code.to_owned(), message: code.to_owned(), ..Default::default() }
+fn error(code: &str) -> proto::Error {
+    proto::Error { code: code.to_owned(), message: code.to_owned(), ..Default::default() }
 }
 
 fn grant() -> ProduceResponse {
@@ -65,9 +65,7 @@ impl Server {
     }
 
     fn note_spans(&mut self, spans: &[ProduceSpan]) {
-        let range = |span: &ProduceSpan| {
-            crate::streams::hash_key_range(span.hash_keys.as_ref().map(crate::latest::convert).as_ref())
-        };
+        let range = |span: &ProduceSpan| crate::streams::hash_key_range(span.hash_keys.as_ref());
         self.spans.extend(spans.iter().map(|span| (span.number, range(span))));
     }
 
@@ -207,7 +205,7 @@ fn run(seed: u64, count: u32, is_lossy: bool) -> (Server, Batcher<u32>) {
                 (0..below(4)).for_each(|_| drop(server.step(random.u64(), None)));
                 server =
                     Server { shards: server.shards, log: server.log, written: server.written, ..Server::default() };
-                batcher.disconnect(&crate::latest::error(&error("ServiceUnavailable")));
+                batcher.disconnect(&Error::from(error("ServiceUnavailable")));
                 batcher.receive(server.open());
             }
             draw => {
@@ -357,7 +355,7 @@ fn a_record_does_not_expire_while_it_waits_for_the_credits_of_a_slow_round() {
 fn records_time_out_with_the_last_error() {
     let ((mut batcher, _), sent_at) = (two_records(), Monotonic::from_secs(1));
     take(&mut batcher, sent_at).expect("a batch");
-    batcher.disconnect(&crate::latest::error(&error("ServiceUnavailable")));
+    batcher.disconnect(&Error::from(error("ServiceUnavailable")));
     batcher.advance(sent_at);
     assert_eq!((batcher.results.len(), batcher.wakes_at()), (0, Some(Monotonic::from_secs(91))));
     batcher.advance(Monotonic::from_secs(91));
@@ -456,7 +454,7 @@ fn a_node_that_reports_no_shards_gets_no_aggregate_even_as_a_resend() {
     (0..3).for_each(|number| batcher.push(user_record(number, 1, 10), None, number, Monotonic::ZERO));
     assert_eq!(take_count(&mut batcher, 20), 1);
 
-    batcher.disconnect(&crate::latest::error(&error("ServiceUnavailable")));
+    batcher.disconnect(&Error::from(error("ServiceUnavailable")));
     batcher.receive(grant());
     assert_eq!([20, 1_000].map(|millis| take_count(&mut batcher, millis)), [0, 3]);
 }
@@ -492,7 +490,7 @@ fn a_full_lane_and_a_resend_leave_alone_and_a_paused_lane_stays() {
 
 /// Every 10 s, shard 0 stores the oldest record that it gets, and throttles the others. `fault` can choose another error
 /// for a record. Returns each record that failed, and the second of its failure.
-fn throttle(shards: u128, keys: &[u64], fault: impl Fn(u32, u64) -> Option<latest::Error>) -> Vec<(u32, u64)> {
+fn throttle(shards: u128, keys: &[u64], fault: impl Fn(u32, u64) -> Option<proto::Error>) -> Vec<(u32, u64)> {
     let retry = Retry::For(Duration::from_secs(30));
     let mut batcher = Batcher::new(ProducerConfig { retry, ..ProducerConfig::new("s") });
     for (id, key) in (0..).zip(keys) {
@@ -522,9 +520,9 @@ fn throttle(shards: u128, keys: &[u64], fault: impl Fn(u32, u64) -> Option<lates
     failures
 }
 
-fn throttled_by(shard: u32) -> latest::Error {
+fn throttled_by(shard: u32) -> proto::Error {
     let message = format!("Rate exceeded for shard {shard} in stream s under account 0.");
-    latest::Error { message, ..error("ProvisionedThroughputExceededException") }
+    proto::Error { message, ..error("ProvisionedThroughputExceededException") }
 }
 
 #[test]

@@ -3,10 +3,9 @@
 use super::Endpoints;
 use crate::operations::{OperationError, OperationFuture, Operations, ReplicaMove};
 use anabranch_admin_api::{
-    BALANCE_STATE, CLUSTER_HEALTH, Comparisons, ConfirmClock, Empty, GROUP_LIST, GROUP_MOVE, GROUP_RECOVER,
-    GROUP_SPLIT, GROUP_SPLIT_STATE, GROUP_VERIFY, GroupList, MoveReplica, NODE_CLOCK_PLAN, NODE_CONFIRM_CLOCK,
-    NODE_LIST, NODE_REJOIN, NODE_SCALE_IN, NODE_STATE, PlanClock, SHARD_HOT, ScaleInNode, SetBalancing, SetNodeState,
-    UPGRADE_FINISH,
+    BALANCE_STATE, CLUSTER_HEALTH, Comparisons, Empty, GROUP_LIST, GROUP_MOVE, GROUP_RECOVER, GROUP_SPLIT,
+    GROUP_SPLIT_STATE, GROUP_VERIFY, GroupList, MoveReplica, NODE_CLOCK_PLAN, NODE_LIST, NODE_REJOIN, NODE_SCALE_IN,
+    NODE_STATE, PlanClock, SHARD_HOT, ScaleInNode, SetBalancing, SetNodeState, UPGRADE_FINISH,
 };
 use anabranch_backup::CallFailed;
 use anabranch_http::{AdminHandler, BACKUP_PATH, EndpointFuture, EndpointResponse, admin_error};
@@ -40,9 +39,6 @@ pub(super) fn find(endpoints: &Endpoints, path: &str) -> Option<AdminHandler> {
                 Box::pin(ready(to_response(Ok(Empty {}))))
             }))
         }
-        NODE_CONFIRM_CLOCK => Some(call(endpoints, |request: ConfirmClock, operations| async move {
-            operations.confirm_clock(Timestamp::from_millis(request.now_ms), false).await.map(|_| Empty {})
-        })),
         NODE_CLOCK_PLAN => Some(call(endpoints, |request: PlanClock, operations| async move {
             operations.confirm_clock(Timestamp::from_millis(request.now_ms), !request.confirm).await
         })),

@@ -49,13 +49,13 @@ pub(crate) struct JavaRegex {
 enum Engine {
     Linear(Regex),
     Backtracking(Box<fancy_regex::Regex>),
-    /// The untranslated pattern, as version 0.1 read it.
+    /// The untranslated pattern.
     RustSyntax(Regex),
 }
 
 impl JavaRegex {
     /// # Errors
-    /// Names the construct that is invalid or unsupported. A pattern that version 0.1 accepted gets a warning instead.
+    /// Names the construct that is invalid or unsupported. A pattern that Rust's `regex` accepts gets a warning instead.
     pub fn new(text: &str, anchors: Anchors) -> Result<Self, String> {
         let translated = translate::translate(text, anchors).and_then(|translation| {
             let engine = Engine::new(&translation.pattern);
@@ -63,14 +63,9 @@ impl JavaRegex {
         });
         let (engine, groups, warning) = match translated {
             Ok((engine, translation)) => {
-                let was_accepted = || rust_syntax(text, anchors).is_some();
-                let warning = match (translation.inexact, translation.changed) {
-                    (Some(construct), _) if !was_accepted() => return unsupported(construct),
-                    (Some(construct), _) => Some(format!("contains {construct}, so its result can differ from Java's")),
-                    (None, Some(construct)) if was_accepted() => {
-                        Some(format!("contains {construct}, which now has its meaning in Java, unlike in version 0.1"))
-                    }
-                    (None, _) => None,
+                let warning = match translation.inexact {
+                    Some(construct) if rust_syntax(text, anchors).is_none() => return unsupported(construct),
+                    inexact => inexact.map(|it| format!("contains {it}, so its result can differ from Java's")),
                 };
                 (engine, translation.groups, warning)
             }
@@ -86,7 +81,7 @@ impl JavaRegex {
         Ok(JavaRegex { text: text.to_owned(), engine, groups, warning })
     }
 
-    /// Describes a difference from Java or from version 0.1. The text follows the name of the option.
+    /// Describes a difference from Java. The text follows the name of the option.
     pub fn warning(&self) -> Option<&str> {
         self.warning.as_deref()
     }
@@ -182,7 +177,7 @@ impl Engine {
     }
 }
 
-/// Compiles a pattern as version 0.1 did.
+/// Compiles a pattern in the syntax of Rust's `regex`.
 fn rust_syntax(text: &str, anchors: Anchors) -> Option<Regex> {
     // `\<` and `\>` are literals in Java, and word boundaries in Rust.
     let mut pattern = String::new();

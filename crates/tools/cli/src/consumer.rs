@@ -6,13 +6,12 @@ use crate::Connection;
 use crate::admin::text::size;
 use crate::args::Listing;
 use crate::output::{self, cell, counted, escape, lag, print, table};
-use crate::stream::latest_ref;
 use crate::times::{self, FROM, StartArg, start};
 use anabranch_client::proto::*;
+use anabranch_client::proto::{self};
 use anabranch_client::{Client, Error, ErrorKind, Start, group_ref, stream_ref};
-use anabranch_proto::latest::{self, consumer_groups_client::ConsumerGroupsClient};
 use anabranch_types::SequenceNumber;
-use anyhow::{Context, bail};
+use anyhow::bail;
 use clap::{Args, Subcommand};
 use futures::future::join_all;
 use serde::Serialize;
@@ -274,13 +273,8 @@ async fn reset(client: &Client, group: &GroupName, from: Start) -> anyhow::Resul
 
 async fn reset_kcl(client: &Client, group: &GroupName, from: Start) -> anyhow::Result<()> {
     let name = group.name();
-    match client.reset_kcl_application(&group.stream, name, from).await {
-        Ok(()) => print(&format!("reset KCL application {name} of {}", group.stream)),
-        Err(error) if error.kind() == ErrorKind::Other && error.code().is_none() => {
-            Err(error).context("the node did not accept the call, which needs Anabranch 0.3.0 or newer")
-        }
-        Err(error) => Err(error.into()),
-    }
+    client.reset_kcl_application(&group.stream, name, from).await?;
+    print(&format!("reset KCL application {name} of {}", group.stream))
 }
 
 async fn list(client: &Client, stream: &str, listing: Listing) -> anyhow::Result<()> {
@@ -326,10 +320,10 @@ pub(crate) async fn progress(
     name: &str,
     kcl: bool,
     backlog: bool,
-) -> Result<latest::DescribeConsumerGroupResponse, Error> {
-    let group = Some(latest::GroupRef { stream: latest_ref(stream), name: name.to_owned() });
-    let request = latest::DescribeConsumerGroupRequest { group, kcl, backlog };
-    client.call(request, |c, it| async move { ConsumerGroupsClient::new(c).describe_consumer_group(it).await }).await
+) -> Result<proto::DescribeConsumerGroupResponse, Error> {
+    let group = group_ref(stream, name);
+    let request = proto::DescribeConsumerGroupRequest { group, kcl, backlog };
+    client.call(request, |c, it| async move { c.groups().describe_consumer_group(it).await }).await
 }
 
 /// Only a description `in_full` has the gaps and the backlog.

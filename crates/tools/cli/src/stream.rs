@@ -17,9 +17,9 @@ use crate::Connection;
 use crate::args::{self, Listing};
 use crate::output::{confirm_deletion, counted, print, progress};
 use crate::rights::if_allowed;
+use anabranch_client::proto;
 use anabranch_client::proto::*;
 use anabranch_client::{Client, Error, ErrorKind, stream_ref};
-use anabranch_proto::latest;
 use anabranch_types::limits::RETENTION_DEFAULT;
 use anyhow::Context;
 use clap::{Args, Subcommand, value_parser};
@@ -234,16 +234,6 @@ async fn create(client: &Client, request: &CreateStreamRequest) -> anyhow::Resul
     let spinner = progress("{spinner} creating the shards, {elapsed}", None);
     client.call_once(request.clone(), |c, request| async move { c.streams().create_stream(request).await }).await?;
     spinner.finish_and_clear();
-    // An older node ignores the field. The caller may lack the right to describe the stream.
-    if request.record_distribution_strategy() == RecordDistributionStrategy::Auto
-        && let Ok(created) = client.describe_stream(name).await
-    {
-        anyhow::ensure!(
-            created.record_distribution_strategy() == RecordDistributionStrategy::Auto,
-            "created {name}, but the node is too old for AUTO; upgrade the cluster, and then run \
-             `anabranch stream distribution {name} auto`"
-        );
-    }
     let shards = if on_demand { "on-demand capacity".to_owned() } else { counted(shard_count.into(), "shard") };
     print(&format!("created {name} with {shards}"))
 }
@@ -293,17 +283,11 @@ async fn scale(client: &Client, stream: &str, target: u32) -> anyhow::Result<()>
     print(&outcome)
 }
 
-/// Like [`stream_ref`], for a call that is newer than the client's messages.
-pub(crate) fn latest_ref(stream: &str) -> Option<latest::StreamRef> {
-    let by = if stream.starts_with("arn:") { latest::stream_ref::By::Arn } else { latest::stream_ref::By::Name };
-    Some(latest::StreamRef { by: Some(by(stream.to_owned())) })
-}
-
 /// Describes a stream with every acknowledged change, once it is active. A node that is cut off would respond with what
 /// it last knew, and a command would then skip a change that is needed.
 pub(crate) async fn describe_latest(client: &Client, stream: &str) -> Result<DescribeStreamSummaryResponse, Error> {
-    let request = latest::DescribeStreamStorageRequest { stream: latest_ref(stream), consistent: true };
-    let send = |c, it| async move { latest::streams_client::StreamsClient::new(c).describe_stream_storage(it).await };
+    let request = proto::DescribeStreamStorageRequest { stream: stream_ref(stream), consistent: true };
+    let send = |c: anabranch_client::Connection, it| async move { c.streams().describe_stream_storage(it).await };
     // The client stays with the node that has responded.
     client.call(request, send).await?;
     wait_until_active(client, stream).await

@@ -4,12 +4,12 @@ use crate::Connection;
 use crate::admin::text::size;
 use crate::args::Listing;
 use crate::output::{self, counted, table, timestamp};
-use crate::stream::latest_ref;
 use crate::times::{self, StartArg};
+use anabranch_client::proto::ListTopKeysRequest;
+use anabranch_client::proto::list_top_keys_response::{Key, Traffic};
+use anabranch_client::proto::streams_client::StreamsClient;
+use anabranch_client::stream_ref;
 use anabranch_client::{ErrorKind, Start};
-use anabranch_proto::latest::ListTopKeysRequest;
-use anabranch_proto::latest::list_top_keys_response::{Key, Traffic};
-use anabranch_proto::latest::streams_client::StreamsClient;
 use anyhow::Context;
 use serde::Serialize;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -52,7 +52,7 @@ pub(crate) async fn run(
             Start::At(time) => time,
         });
     }
-    let request = ListTopKeysRequest { stream: latest_ref(name), start: start.map(Into::into) };
+    let request = ListTopKeysRequest { stream: stream_ref(name), start: start.map(Into::into) };
     let top = match client
         .call(request, |c, request| async move { StreamsClient::new(c).list_top_keys(request).await })
         .await

@@ -28,7 +28,7 @@ impl LeaseTable {
             return Ok(None);
         }
 
-        let request = DescribeConsumerGroupRequest { group: group_ref(stream, table), kcl: true };
+        let request = DescribeConsumerGroupRequest { group: group_ref(stream, table), kcl: true, backlog: false };
         let described =
             client.call(request, |c, request| async move { c.groups().describe_consumer_group(request).await });
         let unfinished = match described.await {

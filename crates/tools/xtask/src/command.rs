@@ -12,7 +12,7 @@ usage: cargo xtask <command>
 
   run [-- ARGS]         build an unoptimised server and run `anabranch dev ARGS`
     --optimised         build a faster server, which takes longer
-  test [--full] [PART]  run the fast or the full test tier, or one part: rust, aws (or e2e), sim, chaos, clients or macos
+  test [--full] [PART]  run the fast or the full test tier, or one part: rust, aws, sim, chaos, clients or macos
     --no-skips          fail if this machine lacks what a test needs, as the full tier does
   test PART -- ARGS     run the fast or slow tests that ARGS select for pytest, nextest or the simulator
     --full              give pytest an optimised server
@@ -26,7 +26,7 @@ usage: cargo xtask <command>
                         push the image and the chart of the release in DIR to a container registry
   bench turns           compare the CPU time of two servers for the same work, also on a busy machine
   bench quick           measure throughput, latency and CPU on one and three nodes (30 minutes)
-  bench compare         the same against ferrokinesis, JetStream and Kafka (over 2 hours; alias: full)
+  bench compare         the same against ferrokinesis, JetStream and Kafka (over 2 hours)
   bench connections     measure the memory of idle connections (10 minutes)
   bench consumers       measure consumer groups and conditional writes on three nodes (2 minutes)
   bench clients         compare our clients with KPL and MultiLangDaemon (2 minutes)
@@ -51,7 +51,7 @@ usage: cargo xtask <command>
   screenshot            regenerate the pictures of the web console and of a trace
   verify [--quick]      check formatting, lints and project rules; never edits
   fix                   apply the automatic fixes for what verify reports
-  layers                check that each crate uses only lower layers (alias: floors)
+  layers                check that each crate uses only lower layers
   tidy                  check file sizes, indexes, links and documented metrics
 
 options of bench turns, bench quick and bench compare:
@@ -122,7 +122,7 @@ impl Command {
         match words.as_slice() {
             [] | ["help" | "--help" | "-h"] => Ok(Command::Help),
             ["run", rest @ ..] => {
-                let options = rest.strip_prefix(&["--optimised"]).or_else(|| rest.strip_prefix(&["--optimized"]));
+                let options = rest.strip_prefix(&["--optimised"]);
                 let args = match options.unwrap_or(rest) {
                     [] => Vec::new(),
                     ["--", args @ ..] => args.iter().map(|word| (*word).to_owned()).collect(),
@@ -162,7 +162,7 @@ impl Command {
             ["verify"] => Ok(Command::Verify { quick: false }),
             ["verify", "--quick"] => Ok(Command::Verify { quick: true }),
             ["fix"] => Ok(Command::Fix),
-            ["layers" | "floors"] => Ok(Command::Layers),
+            ["layers"] => Ok(Command::Layers),
             ["tidy"] => Ok(Command::Tidy),
             _ => Err(format!("unknown command: {}", args.join(" "))),
         }

@@ -42,7 +42,7 @@ impl Part {
     pub fn parse(name: &str) -> Option<Part> {
         Some(match name {
             "rust" => Part::Rust,
-            "aws" | "e2e" => Part::Aws,
+            "aws" => Part::Aws,
             "sim" => Part::Sim,
             "chaos" => Part::Chaos,
             "clients" => Part::Clients,

@@ -2,7 +2,7 @@
 
 use crate::framing::PREFIX_BYTES;
 use crate::streaming::ResponseStream;
-use anabranch_proto::latest::FollowResponse;
+use anabranch_proto::v1::FollowResponse;
 use anabranch_runtime::{Grant, PAGE_BYTES_MIN};
 use bytes::{BufMut, Bytes};
 use futures::{StreamExt, stream};

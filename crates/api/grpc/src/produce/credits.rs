@@ -2,7 +2,7 @@
 //!
 //! Client and server compute the same balance: granted minus sent.
 
-use anabranch_proto::latest::ProduceCredits;
+use anabranch_proto::v1::ProduceCredits;
 
 /// The credits of one stream. `free + spent + owed` always equals the limit.
 #[derive(Debug)]

@@ -2,7 +2,7 @@
 
 use super::record::Outcome;
 use crate::wire;
-use anabranch_proto::latest::{Error, ProduceFailed, ProduceResponse, ProduceStored, ProduceStoredRange};
+use anabranch_proto::v1::{Error, ProduceFailed, ProduceResponse, ProduceStored, ProduceStoredRange};
 use anabranch_types::SequenceNumber;
 
 /// The most stored records, ranges and failures in one response.

@@ -2,7 +2,7 @@
 
 use crate::errors::CallError;
 use anabranch_api::Routes;
-use anabranch_proto::latest::ProduceSpan;
+use anabranch_proto::v1::ProduceSpan;
 use anabranch_types::{HashKey, HashKeyRange, MapVersion, StreamUid};
 use bytes::Bytes;
 use std::collections::BTreeMap;

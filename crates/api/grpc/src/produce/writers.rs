@@ -3,7 +3,7 @@
 use super::intake::SentRecord;
 use crate::errors::CallError;
 use anabranch_api::Principal;
-use anabranch_proto::latest::ProduceBatch;
+use anabranch_proto::v1::ProduceBatch;
 use anabranch_types::{RecordId, WriterId};
 use std::ops::RangeInclusive;
 

@@ -4,7 +4,7 @@ use crate::call::Call;
 use crate::errors::CallError;
 use crate::wire;
 use anabranch_api::UpdateAccountSettings;
-use anabranch_proto::latest::*;
+use anabranch_proto::v1::*;
 
 pub(super) async fn describe_limits(
     call: &Call,

@@ -5,7 +5,7 @@ use crate::errors::CallError;
 use crate::wire::channels::{channel_out, create_in, description_out, freshness_in, summary_out};
 use crate::wire::queues::{arn_in, list_in};
 use anabranch_api::{DeleteChannel, DescribeChannel, UpdateChannel};
-use anabranch_proto::latest::*;
+use anabranch_proto::v1::*;
 use anabranch_types::AttachmentKind;
 
 pub(super) async fn create_channel(

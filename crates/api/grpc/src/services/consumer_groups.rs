@@ -5,7 +5,7 @@ use crate::errors::CallError;
 use crate::streaming::{self, StreamResult};
 use crate::wire::{self, groups};
 use anabranch_api::{self as api, ApiError, ErrorCode, GroupDetail, GroupEvents, GroupUpdate, WorkerId};
-use anabranch_proto::latest::*;
+use anabranch_proto::v1::*;
 use futures::StreamExt;
 use std::time::Duration;
 use tonic::Request;

@@ -8,7 +8,7 @@ use anabranch_api::{
     ConsumerPage, DeregisterStreamConsumer, DescribeStreamConsumer, ListStreamConsumers, RegisterStreamConsumer,
 };
 use anabranch_api::{SubscribeToShard, SubscribeToShardEvent, Subscription};
-use anabranch_proto::latest::*;
+use anabranch_proto::v1::*;
 use anabranch_runtime::Grant;
 use tonic::Request;
 

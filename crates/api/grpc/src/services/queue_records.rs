@@ -8,7 +8,7 @@ use anabranch_api::{
     AcknowledgeQueueRecords, CountQueueRecords, HandleResults, QUEUE_BATCH_MAX, QUEUE_WAIT_MAX, QueueRecord,
     ReceiveQueueRecords, UpdateQueueRecordsVisibility,
 };
-use anabranch_proto::latest as proto;
+use anabranch_proto::v1 as proto;
 use anabranch_types::{AttachmentArn, AttachmentKind};
 use std::ops::RangeInclusive;
 use std::time::Duration;

@@ -6,7 +6,7 @@ use crate::wire;
 use anabranch_api::{
     DeleteResourcePolicy, GetResourcePolicy, ListTagsForResource, PutResourcePolicy, TagResource, UntagResource,
 };
-use anabranch_proto::latest::*;
+use anabranch_proto::v1::*;
 
 pub(super) async fn tag_resource(call: &Call, request: TagResourceRequest) -> Result<TagResourceResponse, CallError> {
     let context = call.context();

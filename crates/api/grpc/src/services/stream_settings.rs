@@ -8,7 +8,7 @@ use anabranch_api::{
     StartStreamEncryption, StopStreamEncryption, UpdateMaxRecordSize, UpdateStreamLimits, UpdateStreamMode,
     UpdateStreamRecordDistributionStrategy, UpdateStreamWarmThroughput,
 };
-use anabranch_proto::latest::*;
+use anabranch_proto::v1::*;
 
 pub(super) async fn increase_stream_retention_period(
     call: &Call,

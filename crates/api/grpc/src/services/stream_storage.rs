@@ -4,7 +4,7 @@ use crate::call::Call;
 use crate::errors::CallError;
 use crate::wire;
 use anabranch_api::{DescribeStreamStorage, SetShortRetention, UpdateStreamCap, UpdateStreamProtection};
-use anabranch_proto::latest::*;
+use anabranch_proto::v1::*;
 use anabranch_types::StreamCap;
 use std::num::NonZeroU64;
 

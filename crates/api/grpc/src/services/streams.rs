@@ -12,7 +12,7 @@ use anabranch_api::{
     CreateStream, DeleteStream, DescribeStream, DescribeStreamSummary, ListShards, ListStreams, ListTopKeys,
     MeasureShardLoad, MergeShards, RebalanceStream, ShardPage, SplitShard, Traffic, UpdateShardCount,
 };
-use anabranch_proto::latest::*;
+use anabranch_proto::v1::*;
 use anabranch_types::{HashKey, ShardId, StreamMode};
 use std::num::NonZeroU32;
 use tonic::Response;

@@ -4,8 +4,8 @@ use crate::call::Call;
 use crate::errors::CallError;
 use crate::wire;
 use anabranch_api::{GiveUpTierRange, UpdateLocalRetention, VerifyTier};
-use anabranch_proto::latest::update_local_retention_request::Setting;
-use anabranch_proto::latest::{
+use anabranch_proto::v1::update_local_retention_request::Setting;
+use anabranch_proto::v1::{
     GiveUpTierRangeRequest, GiveUpTierRangeResponse, TierRange, UpdateLocalRetentionRequest,
     UpdateLocalRetentionResponse, VerifyTierRequest, VerifyTierResponse,
 };

@@ -7,9 +7,9 @@ use anabranch_api::{
     Checkpoint, Consume, Epoch, ExpiryGap, GroupDescription, GroupEvent, GroupSelector, GroupStart, GroupSummary,
     GroupUpdate, LeaseId, Release, ShardProgress, StreamSelector,
 };
-use anabranch_proto::latest::consume_response::{Event, Granted, Heartbeat, Records, Trimmed, Unreadable};
-use anabranch_proto::latest::group_start::At;
-use anabranch_proto::latest::{self as proto, describe_consumer_group_response, list_consumer_groups_response};
+use anabranch_proto::v1::consume_response::{Event, Granted, Heartbeat, Records, Trimmed, Unreadable};
+use anabranch_proto::v1::group_start::At;
+use anabranch_proto::v1::{self as proto, describe_consumer_group_response, list_consumer_groups_response};
 use anabranch_types::{SequenceNumber, ShardId};
 use std::time::Duration;
 

@@ -5,7 +5,7 @@ use crate::errors::CallError;
 use anabranch_api::{
     Attached, CreateQueue, ListAttachments, Queue, QueueAttributes, RequestContext, StreamFilter, attachment_arn,
 };
-use anabranch_proto::latest as proto;
+use anabranch_proto::v1 as proto;
 use anabranch_types::{AttachmentArn, AttachmentKind, QueuePosition, QueueSettings};
 use std::num::NonZeroU32;
 use std::time::Duration;

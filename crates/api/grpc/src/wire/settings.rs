@@ -2,7 +2,7 @@
 
 use crate::errors::CallError;
 use anabranch_api::WarmThroughput;
-use anabranch_proto::latest as proto;
+use anabranch_proto::v1 as proto;
 use anabranch_types::{KmsKeyId, RecordDistribution, ShardMetric, ShardMetrics, StreamMode, limits};
 
 const HOUR_SECONDS: i64 = 3_600;

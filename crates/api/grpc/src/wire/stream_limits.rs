@@ -1,7 +1,7 @@
 //! The limits of a stream's shards.
 
 use crate::errors::CallError;
-use anabranch_proto::latest::{self as proto, LimitsMode};
+use anabranch_proto::v1::{self as proto, LimitsMode};
 use anabranch_types::limits::{CUSTOM_BYTES_PER_SECOND_MIN as BYTES_MIN, CUSTOM_RATE_PER_SECOND_MAX as RATE_MAX};
 use anabranch_types::{ShardLimits, StreamLimits};
 use std::num::NonZeroU64;

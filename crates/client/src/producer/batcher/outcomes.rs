@@ -2,8 +2,8 @@
 
 use super::Batcher;
 use crate::producer::lane::{Entry, Location, Number, Outcome, Pending, Round};
-use crate::{Error, ErrorKind, latest};
-use anabranch_proto::latest::{ProduceFailed, ProduceResponse, ProduceStoredRange};
+use crate::proto::{ProduceFailed, ProduceResponse, ProduceStoredRange};
+use crate::{Error, ErrorKind};
 use anabranch_types::{Monotonic, SequenceNumber};
 use std::sync::Arc;
 
@@ -198,6 +198,6 @@ fn outcome_of(failed: ProduceFailed) -> Outcome {
     if failed.blocked_by.is_some() {
         return Outcome::Blocked;
     }
-    let error = latest::error(&failed.error.unwrap_or_default());
+    let error = Error::from(failed.error.unwrap_or_default());
     if error.kind() == ErrorKind::UnknownOutcome { Outcome::Unknown(error) } else { Outcome::Failed(error) }
 }

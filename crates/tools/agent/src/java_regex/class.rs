@@ -53,9 +53,6 @@ impl Source<'_> {
             }
             lowercase => property::predefined(lowercase, self.flags),
         };
-        if letter == 'v' {
-            self.changed = Some(r"`\v`");
-        }
         Ok(set.map(|mut set| {
             if letter.is_ascii_uppercase() {
                 set.negate();
@@ -101,7 +98,7 @@ impl Source<'_> {
     }
 
     fn class_member(&mut self) -> Result<ClassUnicode, String> {
-        self.check_rust_operators()?;
+        self.check_posix_class()?;
         let first = match self.take().ok_or(UNCLOSED)? {
             '[' => return self.class(),
             '\\' => match self.take_verbatim().ok_or(UNCLOSED)? {
@@ -116,7 +113,7 @@ impl Source<'_> {
         if self.peek() != Some('-') || self.rest[1..].starts_with(['[', ']']) {
             return Ok(self.range(first, first));
         }
-        self.check_rust_operators()?;
+        self.check_posix_class()?;
         self.take();
         let last = match self.take().ok_or(UNCLOSED)? {
             '\\' => match self.take_verbatim().ok_or(UNCLOSED)? {
@@ -131,11 +128,8 @@ impl Source<'_> {
         Ok(self.range(first, last))
     }
 
-    /// Finds the syntax that Rust's `regex` reads as an operator or a class, and Java as ordinary characters.
-    fn check_rust_operators(&mut self) -> Result<(), String> {
-        if self.rest.starts_with("--") || self.rest.starts_with("~~") {
-            self.changed = Some("`--` or `~~` in a class");
-        }
+    /// Finds the syntax that Rust's `regex` reads as a class, and Java as ordinary characters.
+    fn check_posix_class(&self) -> Result<(), String> {
         match self.rest.strip_prefix("[:").and_then(|rest| rest.split_once(":]")) {
             Some((name, _)) if regex_syntax::ast::ClassAsciiKind::from_name(name.trim_start_matches('^')).is_some() => {
                 Err(format!(r"`[:{name}:]` is only a list of characters; use a property such as `\p{{Alpha}}`"))

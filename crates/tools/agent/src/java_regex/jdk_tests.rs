@@ -125,7 +125,7 @@ fn generated_patterns_mean_the_same_as_in_the_jdk() {
     for ((pattern, texts), results) in cases.iter().zip(&results) {
         for (column, anchors) in [Anchors::Both, Anchors::Start, Anchors::None].into_iter().enumerate() {
             let regex = match JavaRegex::new(pattern, anchors) {
-                Ok(regex) if regex.warning().is_none_or(|warning| warning.contains("meaning in Java")) => regex,
+                Ok(regex) if regex.warning().is_none() => regex,
                 Err(reason) if reason.contains("cannot be compiled") => {
                     differences.push(format!("{pattern} is rejected without a named construct: {reason}"));
                     break;

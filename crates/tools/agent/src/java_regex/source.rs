@@ -19,8 +19,6 @@ pub(super) struct Flags {
 pub(super) struct Source<'text> {
     pub rest: &'text str,
     pub flags: Flags,
-    /// A construct that has another meaning in the syntax of Rust's `regex`.
-    pub changed: Option<&'static str>,
     depth: usize,
 }
 
@@ -52,7 +50,7 @@ pub(super) fn hex_escape(character: char) -> String {
 
 impl<'text> Source<'text> {
     pub fn new(pattern: &'text str) -> Self {
-        Source { rest: pattern, flags: Flags::default(), changed: None, depth: 0 }
+        Source { rest: pattern, flags: Flags::default(), depth: 0 }
     }
 
     /// Returns the next character without consuming it. Under `(?x)`, skips white space and comments first.
@@ -131,11 +129,7 @@ impl<'text> Source<'text> {
             'c' => self.take().map(|control| u32::from(control) ^ 0x40),
             '0' => self.code(8, 1, 3, 0o377),
             'x' if self.eat("{") => self.code(16, 1, usize::MAX, char::MAX.into()).filter(|_| self.eat("}")),
-            'x' => self.code(16, 2, 2, 0xff).inspect(|code| {
-                if *code > 0x7f {
-                    self.changed = Some(r"an escape from `\x80` to `\xFF`");
-                }
-            }),
+            'x' => self.code(16, 2, 2, 0xff),
             'u' => self.utf16_escape(),
             'N' => return unsupported(r"the named character `\N{…}`"),
             _ if letter.is_ascii_alphanumeric() => return unsupported(format_args!(r"the escape `\{letter}`")),

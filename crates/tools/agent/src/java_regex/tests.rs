@@ -53,19 +53,19 @@ fn an_unsupported_or_invalid_construct_is_named() {
 }
 
 #[test]
-fn a_pattern_of_an_earlier_version_loads_with_a_warning_where_java_differs() {
+fn a_pattern_in_the_syntax_of_rust_loads_with_a_warning() {
     for (pattern, text, expected, construct) in [
         (r"([[:digit:]]+)", "12", "12", "`[:digit:]`"),
         (r"(?P<n>\d)", "1", "1", "`(?P`"),
         (r"(?<a_b>\d)", "1", "1", "a_b"),
-        (r"(?U)(\w+)", "é", "é", "flag"),
-        (r"(\v)", "\n", "\n", r"`\v`"),
         (r"(?:a*)*(b)", "ab", "b", "empty string"),
     ] {
         assert_eq!(fields(pattern, text).as_deref(), Some(expected), "{pattern}");
         assert!(whole(pattern).warning().is_some_and(|warning| warning.contains(construct)), "{pattern}");
     }
-    assert_eq!(whole(r"^(\S+) \[(.*)\]$").warning(), None);
+    for (pattern, text) in [(r"(?U)(\w+)", "é"), (r"(\v)", "\n"), (r"^(\S+)$", "a")] {
+        assert_eq!((fields(pattern, text).as_deref(), whole(pattern).warning()), (Some(text), None), "{pattern}");
+    }
 }
 
 #[test]

@@ -16,8 +16,6 @@ pub(super) struct Translation {
     pub groups: usize,
     /// A construct whose result can differ from Java's.
     pub inexact: Option<&'static str>,
-    /// A construct that has another meaning in the syntax of Rust's `regex`.
-    pub changed: Option<&'static str>,
 }
 
 /// A translated part of a pattern.
@@ -69,7 +67,7 @@ pub(super) fn translate(pattern: &str, anchors: Anchors) -> Result<Translation, 
     if !source.rest.is_empty() {
         return Err("a `)` has no `(`".to_owned());
     }
-    Ok(Translation { pattern: anchors.around(&body.text), groups: groups.len(), inexact, changed: source.changed })
+    Ok(Translation { pattern: anchors.around(&body.text), groups: groups.len(), inexact })
 }
 
 impl<'text> Translator<'text> {
@@ -244,9 +242,6 @@ impl<'text> Translator<'text> {
                 'U' => (flags.unicode_classes, flags.unicode_case) = (is_on, is_on),
                 _ => return unsupported(format_args!("the flag or group `(?{letter}`")),
             }
-            if matches!(letter, 'u' | 'U') {
-                self.source.changed = Some("the flag `u` or `U`");
-            }
         }
     }
 
@@ -274,7 +269,6 @@ impl<'text> Translator<'text> {
             (false, _) => format!("({open}{}){{{min},{max}}}{}", atom.text, if is_lazy { "?" } else { "" }),
         };
         if is_possessive {
-            self.source.changed = Some("a possessive quantifier");
             text = format!("(?>{text})");
         }
         Ok(Part { text, can_be_empty: atom.can_be_empty || min == 0 })

@@ -1,10 +1,10 @@
 //! `consume --exit-at-end`: fixes the end of each shard, and waits until the group's checkpoints have reached it.
 
 use crate::consumer::progress;
+use anabranch_client::proto::describe_consumer_group_response::ShardProgress;
 use anabranch_client::proto::starting_position::Start;
 use anabranch_client::proto::{GetRecordsRequest, GetShardIteratorRequest, StartingPosition};
 use anabranch_client::{Client, Error, Position, stream_ref, unpack_aggregate};
-use anabranch_proto::latest::describe_consumer_group_response::ShardProgress;
 use anyhow::bail;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

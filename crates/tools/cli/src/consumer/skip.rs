@@ -42,7 +42,7 @@ async fn store_checkpoint(
 ) -> anyhow::Result<()> {
     let shard_id = through.epoch.shard.to_string();
     for _ in 0..POLLS_MAX {
-        let request = DescribeConsumerGroupRequest { group: group_ref(stream, group), kcl: false };
+        let request = DescribeConsumerGroupRequest { group: group_ref(stream, group), kcl: false, backlog: false };
         let described =
             client.call(request, |c, request| async move { c.groups().describe_consumer_group(request).await }).await?;
         let shard = described.shards.iter().find(|shard| shard.shard_id == shard_id);

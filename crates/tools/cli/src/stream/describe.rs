@@ -194,7 +194,7 @@ pub(super) async fn describe(client: &Client, name: &str, listing: Listing) -> a
     output::list(listing, &description, to_text)
 }
 
-/// Empty if the call fails. An older server does not have it, and the other calls report any other cause.
+/// Empty if the call fails. The other calls report the cause.
 async fn loads(client: &Client, stream: &str) -> HashMap<String, Load> {
     let Ok(connection) = client.connect().await else { return HashMap::new() };
     let measured =

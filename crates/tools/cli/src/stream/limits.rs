@@ -127,7 +127,6 @@ impl Rates {
 }
 
 impl Limits {
-    /// An older server sends no limits, and has only the default ones.
     pub fn of(limits: Option<StreamLimits>) -> Self {
         let mode = limits.map_or(LimitsMode::Default, |limits| limits.mode());
         let rates = (mode != LimitsMode::Off).then(|| Rates::of(limits));

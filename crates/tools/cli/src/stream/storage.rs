@@ -71,7 +71,7 @@ pub(super) struct Storage {
 }
 
 impl Storage {
-    /// `None` if the call fails. An older server does not have it, and the other calls report any other cause.
+    /// `None` if the call fails. The other calls report the cause.
     pub async fn of(client: &Client, stream: &str) -> Option<Self> {
         let storage = client.describe_stream_storage(stream).await.ok()?;
         let cap_mode = match storage.cap {

@@ -22,7 +22,7 @@ async fn stopped(stream: &Stream, name: &str) -> anyhow::Result<(Client, Option<
         .verify()
         .await
         .with_context(|| format!("a consumer group needs Anabranch as the {side}, without a proxy"))?;
-    let request = DescribeConsumerGroupRequest { group: group_ref(&stream.name, name), kcl: false };
+    let request = DescribeConsumerGroupRequest { group: group_ref(&stream.name, name), kcl: false, backlog: false };
     let group =
         client.call(request, |c, request| async move { c.groups().describe_consumer_group(request).await }).await;
     let group = match group {

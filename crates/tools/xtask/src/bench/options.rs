@@ -44,7 +44,7 @@ impl Suite {
         match word {
             "turns" => Ok(Suite::Turns),
             "quick" => Ok(Suite::Quick),
-            "compare" | "full" => Ok(Suite::Compare),
+            "compare" => Ok(Suite::Compare),
             other => Err(format!("bench: {other:?} is not a suite; use turns, quick or compare")),
         }
     }
@@ -129,7 +129,7 @@ mod tests {
         assert!(options.trial && options.as_built);
         assert_eq!(options.only, ["a", "b"]);
         assert_eq!((options.repeats(), options.server), (5, Some(PathBuf::from("/bin/new"))));
-        assert_eq!(Suite::parse("full"), Ok(Suite::Compare));
+        assert_eq!(Suite::parse("compare"), Ok(Suite::Compare));
     }
 
     #[test]
