@@ -40,10 +40,6 @@ STATUS_SECONDS_MAX = 5
 # Replicas of a group and votes of the catalog, where there are nodes enough; groups that are made then.
 REPLICAS = 3
 GROUPS_PER_NODE = 2
-# From this feature level on, three nodes create the coordination group by themselves.
-COORDINATION_LEVEL = 26
-# Below this feature level, the catalog has five voters only from seven nodes on.
-FIVE_VOTERS_LEVEL = 25
 # From this feature level on, two nodes keep two copies.
 PAIRS_LEVEL = 30
 # Who tells of panics in a log.
@@ -378,8 +374,7 @@ class Cluster:
     def statuses(self):
         """The statuses of the nodes that tell one, by node."""
         told = {member.id: member.status() for member in self.running()}
-        # Version 0.3.0 does not report it.
-        if reported := [own["coordination_group"] for own in told.values() if own and "coordination_group" in own]:
+        if reported := [own["coordination_group"] for own in told.values() if own]:
             self.coordination = max(filter(None, reported), default=None)
         return {identity: status for identity, status in told.items() if status}
 
@@ -439,7 +434,7 @@ class Cluster:
         level = max((status.get("cluster_feature_level") or 0 for status in statuses.values()), default=0)
         if len(expected) == 2 and level >= PAIRS_LEVEL:
             wanted = 2
-        if wanted == REPLICAS and level >= COORDINATION_LEVEL and not self.coordination:
+        if wanted == REPLICAS and not self.coordination:
             wrong.append("the coordination group is missing")
         claims = self.claims(statuses)
         for group in [0, *self.data_groups(statuses)]:
@@ -449,7 +444,7 @@ class Cluster:
                 continue
             voters = {replica["node"] for replica in claim["replicas"] if replica["state"] == "voter"}
             holders = {replica["node"] for replica in claim["replicas"]}
-            size = 5 if group == 0 and len(expected) >= (5 if level >= FIVE_VOTERS_LEVEL else 7) else wanted
+            size = 5 if group == 0 and len(expected) >= 5 else wanted
             if len(voters) != size or not holders <= expected or group != 0 and voters != holders:
                 wrong.append(f"group {group} has replicas {claim['replicas']} of which {voters} vote")
             behind = [replica for replica in claim["replicas"] if _lag(replica, claim) > lag_entries_max]

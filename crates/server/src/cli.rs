@@ -24,7 +24,7 @@ use crate::config::{
     MemoryConfig, NodeConfig, PeerSecret, QuotaConfig, SECRET_VARIABLE, ShardLimits, StorageConfig, StreamSpec,
     TLS_LISTEN_DEFAULT, TelemetryConfig, default_name, expand_home, parse_roles,
 };
-use anabranch_catalog::{FEATURE_LEVEL, NodeRoles};
+use anabranch_catalog::{FEATURE_LEVEL, LEVEL_MIN, NodeRoles};
 use anabranch_gateway::CallsPerSecond;
 use anabranch_http::TlsName;
 use anabranch_telemetry::{LogFilter, LogFormat, OtlpEndpoint};
@@ -123,7 +123,7 @@ pub struct DevArgs {
     #[arg(long, env = "ANABRANCH_REGION", value_name = "REGION")]
     pub region: Option<Region>,
     /// Act as a build with this feature level. For upgrade tests.
-    #[arg(long, env = "ANABRANCH_FEATURE_LEVEL", hide = true, value_parser = value_parser!(u16).range(1..=FEATURE_LEVEL as i64))]
+    #[arg(long, env = "ANABRANCH_FEATURE_LEVEL", hide = true, value_parser = value_parser!(u16).range(i64::from(LEVEL_MIN)..=i64::from(FEATURE_LEVEL)))]
     pub feature_level: Option<u16>,
     /// Number of data replication groups to create on the first start (1 to 1024).
     #[arg(long, env = "ANABRANCH_GROUPS", value_name = "COUNT", default_value_t = GROUPS_DEFAULT)]

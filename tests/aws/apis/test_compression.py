@@ -145,7 +145,7 @@ def a_trim_within_a_chunk_erases_its_frame_and_counts_plain_bytes(start_node):
 
 
 @pytest.mark.parametrize("kind", ["create", "salvage"])
-def a_backup_of_level_29_is_plain_and_a_restore_compresses_only_from_level_21(start_node, tmp_path, kind):
+def a_backup_of_level_29_is_plain_and_its_restore_compresses(start_node, tmp_path, kind):
     old = start_node("--stream=orders:1", "--feature-level=29")
     _put(old.api, "orders")
     if kind == "salvage":
@@ -154,12 +154,11 @@ def a_backup_of_level_29_is_plain_and_a_restore_compresses_only_from_level_21(st
     Commands(old.api).output("backup", kind, backup, *(["--data-dir", old.data_dir] if kind == "salvage" else []))
     objects = b"".join(path.read_bytes() for path in backup.glob("objects/*/*"))
     assert all(event in objects for event in EVENTS)
-    for level, version in [(20, PLAIN), (21, COMPRESSED)]:
-        api = start_node(f"--feature-level={level}").api
-        Commands(api).output("backup", "restore", backup)
-        _put(api, "orders")
-        assert _data(api, "orders") == EVENTS * 2
-        assert _versions(_follow(api, "orders").chunks) == [version] * 4
+    api = start_node().api
+    Commands(api).output("backup", "restore", backup)
+    _put(api, "orders")
+    assert _data(api, "orders") == EVENTS * 2
+    assert _versions(_follow(api, "orders").chunks) == [COMPRESSED] * 4
 
 
 def every_node_forwards_logs_and_serves_the_same_frames(start_cluster):
@@ -187,13 +186,12 @@ def _sorted_data(api: str) -> list[bytes]:
     return sorted(record["Data"] for records in shards.values() for record in records)
 
 
-@pytest.mark.parametrize(("level", "shrinks"), [(26, False), (27, True)])
-def small_chunks_shrink_in_the_log_from_level_27_and_can_be_salvaged(start_node, tmp_path, level, shrinks):
-    node = start_node("--no-limits", "--stream=orders:100", f"--feature-level={level}")
+def small_chunks_shrink_in_the_log_and_can_be_salvaged(start_node, tmp_path):
+    node = start_node("--no-limits", "--stream=orders:100")
     _spread(node.api)
     plain = metric(node.api, "anabranch_storage_put_plain_bytes_total")
     assert plain == sum(len(str(number)) + len(event) for number, event in enumerate(EVENTS))
-    assert (metric(node.api, "anabranch_storage_put_bytes_total") < plain * 0.6) == shrinks
+    assert metric(node.api, "anabranch_storage_put_bytes_total") < plain * 0.6
 
     node.kill()
     api = start_node("--no-limits").api

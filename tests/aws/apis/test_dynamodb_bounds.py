@@ -1,6 +1,8 @@
 """The most expensive valid table requests are bounded in work and in memory."""
 
+import tarfile
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import boto3
 import clients
@@ -88,21 +90,13 @@ def a_burst_of_expensive_requests_does_not_stop_the_leases_of_another_table(kind
     expensive()
 
 
-def before_feature_level_12_the_leader_rejects_a_write_past_the_limit(start_node):
-    db = _with_items(start_node("--feature-level", "11"), {"S": "x" * 400_000})
-    _rejected("work limit of 64 MiB", db.transact_write_items, TransactItems=_deletions())
-    db.transact_write_items(TransactItems=_deletions()[:1])
-    assert db.describe_table(TableName=TABLE)["Table"]["ItemCount"] == len(KEYS) - 1
-
-
 def an_item_from_before_the_limits_on_memory_is_replayed_and_read_whole(start_node, tmp_path):
     def maps(count):
         return {"L": [{"M": {"a": {"NULL": True}}}] * count}
 
-    older = start_node("--feature-level", "12", data_dir=tmp_path / "upgraded")
-    _with_items(older, {"NULL": True}).put_item(TableName=TABLE, Item=KEYS[0] | {"a": maps(5000)})
-    older.kill()
-    db = _client(start_node(data_dir=tmp_path / "upgraded"))
+    with tarfile.open(Path(__file__).parents[1] / "fixtures/level-12-large-item.tar.xz") as fixture:
+        fixture.extractall(tmp_path)
+    db = _client(start_node(data_dir=tmp_path / "data"))
     assert db.get_item(TableName=TABLE, Key=KEYS[0])["Item"]["a"] == maps(5000)
     _rejected("4 MiB in memory", db.put_item, TableName=TABLE, Item=KEYS[1] | {"a": maps(5000)})
     _rejected("8 MiB in memory", db.put_item, TableName=TABLE, Item=KEYS[1] | {"a": maps(9000)})

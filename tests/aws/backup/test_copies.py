@@ -166,15 +166,12 @@ def a_copy_names_the_last_backup_before_a_shortened_retention_or_a_trim(start_no
     assert "copy" not in _streams(api)
 
 
-@pytest.mark.parametrize("is_release", [False, True], ids=["level", "release"])
-def an_older_node_restores_no_copy_under_any_name(start_node, tmp_path, monkeypatch, is_release):
+@pytest.mark.slow
+def a_cluster_below_the_floor_gets_no_restore(start_node, tmp_path, monkeypatch):
     Commands(start_node("--stream=orders:1").api).output("backup", "create", tmp_path / "backups")
-    if is_release:
-        release = programs.last_release()
-        monkeypatch.setenv("ANABRANCH_BIN", release)
-    api = start_node("--feature-level=27").api
+    monkeypatch.setenv("ANABRANCH_BIN", programs.last_release())
+    api = start_node("--feature-level=28").api
     monkeypatch.undo()
 
-    assert "--as needs feature level 28" in Commands(api).error("backup", "restore", tmp_path / "backups", *AS_COPY)
+    assert "below feature level 29" in Commands(api).error("backup", "restore", tmp_path / "backups", *AS_COPY)
     assert _streams(api) == []
-    assert "no restore is in progress" in Commands(api).error("backup", "cancel-restore")

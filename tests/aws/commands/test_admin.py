@@ -14,7 +14,7 @@ import servers
 from cluster import Cluster, free_address, page, wait_until
 from data_commands import Commands
 
-OLDER_LEVEL = 8
+OLDER_LEVEL = 29
 
 
 def _gauges(api):

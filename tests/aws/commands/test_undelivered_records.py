@@ -4,6 +4,8 @@ import sys
 
 import clients
 import pytest
+import servers
+import stored_clusters
 from clocks import confirm_clock, shifted_clock
 from cluster import wait_until
 from data_commands import SECONDS_MAX, Commands
@@ -149,18 +151,17 @@ def queue_commands_report_a_disabled_key_and_a_follower_waits_for_it(start_node,
 
 
 def workers_wait_at_their_start_until_the_cluster_can_create_their_groups(make_cluster, tmp_path):
-    # At the level of 0.3.0, the first use creates the coordination group.
-    cluster = make_cluster().start_at([None] * 3, "other:1", "--feature-level=22")
-    first, _, absent = cluster.running()
+    # This cluster has no coordination group yet, and one node is down.
+    cluster = make_cluster()
+    first, _, absent = stored_clusters.start_for_development(cluster, 8)
     with Endpoint() as endpoint, Triggers(first.api, "late", tmp_path) as triggers:
         triggers.commands.output("stream", "create", "late", "--shards=1")
         triggers.put("waiting")
-        absent.kill()
         readers = [_start(triggers, command) for command in ("consume", "multilang")]
         trigger = triggers.spawn([binary(), "trigger", "late", "--group=app", endpoint.option])
         for worker in [*readers, trigger]:
             worker.logged("cannot start yet")
-        absent.start()
+        servers.start(cluster, [absent])
         assert endpoint.next().respond() == ["waiting"]
         for reader in readers:
             reader.printed("waiting")

@@ -1,7 +1,6 @@
 """The server's part of the contract: the size of a Consume call's batches."""
 
 import grpc_stubs
-import pytest
 from cluster import PATIENCE_SECONDS
 from worker_group import GROUP
 

@@ -19,15 +19,12 @@ LAST = PODS[3]
 NEW_CONFIG = {"limits": "off"}
 # A node that is removed before it has polled its peers exits without a request.
 SETTLED_SECONDS = 12
-# Up to this level, the catalog cannot tell a scale-in from an operator's decommission.
-LEVEL_WITHOUT_SCALE_INS = 25
 
 
 class Release(Fleet):
     """An installed release with one record."""
 
-    def __init__(self, cluster, replicas, level):
-        self.level = level
+    def __init__(self, cluster, replicas):
         super().__init__(cluster, dict.fromkeys(PODS[:replicas], "gateway,metadata,storage"))
         self.values = OWN_SECRETS | {"replicas": replicas}
         self.keys = {"access-key": clients.ACCESS_KEY, "secret-key": clients.SECRET_KEY}
@@ -36,13 +33,6 @@ class Release(Fleet):
         clients.kinesis(self.api).create_stream(StreamName=STREAM, ShardCount=1)
         self.records = [_put(self.api)]
         self.check_healthy()
-
-    def configure(self, name, roles):
-        """With a level, the first pod has the directory of such a version, so the cluster is in an upgrade."""
-        pod = super().configure(name, roles)
-        if self.level and name == PODS[0]:
-            nodes.Node(pod.data, f"--feature-level={self.level}", f"--peer-listen={self.peers[name]}").start().stop()
-        return pod
 
     @contextlib.contextmanager
     def start_hook(self, binary=None, **changes):
@@ -107,10 +97,10 @@ class Release(Fleet):
 def install(tmp_path):
     cluster = clusters.Cluster(tmp_path)
 
-    def start(replicas, binary=None, level=None):
+    def start(replicas, binary=None):
         with pytest.MonkeyPatch.context() as patch:
             patch.setenv("ANABRANCH_BIN", binary or nodes.binary())
-            return Release(cluster, replicas, level)
+            return Release(cluster, replicas)
 
     yield start
     print(*cluster.last_lines(60), sep="\n")
@@ -210,24 +200,6 @@ def a_rollback_restarts_a_removed_pod_unless_an_operator_removed_it(install):
     release.run_hook()
     # A node that had obeyed the request would exit with 1.
     release.nodes[LAST].stop()
-
-
-def a_scale_in_is_reversible_before_an_upgrade_is_finished(install):
-    release = install(4, level=LEVEL_WITHOUT_SCALE_INS)
-    release.stall_decommission()
-    with release.start_hook(replicas=3) as hook:
-        release.wait_for_state("decommissioning")
-        hook.terminate()
-        _expect_exit(hook, 1)
-    release.wait_for_state("active")
-    with release.start_hook(replicas=3, scaleInTimeoutSeconds=10) as hook:
-        _expect_line(hook, "so the scale-in was cancelled")
-        _expect_exit(hook, 1)
-    release.wait_for_state("active")
-
-    release.start(PODS[2])
-    release.wait_ready()
-    release.check_rollback_of_finished_scale_in()
 
 
 def a_pod_that_kubectl_scale_removed_is_decommissioned_and_rejoins_with_its_old_records_kept(install, tmp_path):

@@ -12,7 +12,6 @@ import pytest
 import reading
 import servers
 import tiered
-import upgrading
 from botocore.exceptions import BotoCoreError, ClientError
 from bulk import Bulk
 from channels.archive import shift_signatures
@@ -272,17 +271,6 @@ def five_nodes_that_lose_three_continue_from_the_latest_catalog(make_cluster, tm
     assert_restorable(latest.api, tmp_path / "backups")
     cluster.splits_groups = True
     cluster.add("--no-limits", "--key-file", str(cluster.key_file))
-
-
-def a_recovery_of_the_catalog_finishes_a_waiting_upgrade(make_cluster):
-    cluster = make_cluster()
-    members = upgrading.configure(cluster, 3)
-    upgrading.run_older_build(cluster, members[0], 22)
-    servers.start(cluster, members)
-    cluster.wait_settled()
-    _lose(cluster, {2, 3})
-    assert _recover(cluster.nodes[1], {2, 3})["plan"]["finishes_upgrade"]
-    assert upgrading.cluster_level(cluster.nodes[1]) >= 25
 
 
 @pytest.mark.parametrize("nodes", [1, 3])

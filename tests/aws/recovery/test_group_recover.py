@@ -205,11 +205,10 @@ def paused_nodes_that_resume_together_acknowledge_nothing(start_cluster):
     assert operators.told(api, "health", "--wait", "--timeout", "100")["healthy"]
 
 
-def a_waiting_upgrade_is_finished_without_the_lost_nodes(make_cluster):
-    level = 16
+def a_waiting_upgrade_keeps_its_level_through_a_recovery(make_cluster):
     cluster = make_cluster()
     members = upgrading.configure(cluster, 5)
-    upgrading.run_older_build(cluster, members[0], level)
+    upgrading.run_older_build(cluster, members[0], 29)
     servers.start(cluster, members)
     cluster.wait_settled()
     lost, _ = losses(cluster)[0]
@@ -217,9 +216,8 @@ def a_waiting_upgrade_is_finished_without_the_lost_nodes(make_cluster):
     for node in lost:
         cluster.nodes.pop(node).kill()
 
-    assert _plan(survivor.api, lost)["plan"]["finishes_upgrade"]
-    assert upgrading.cluster_level(survivor) == level
+    assert not _plan(survivor.api, lost)["plan"]["finishes_upgrade"]
     done = _run(survivor.api, *recover_command(lost), "--yes")
-    assert done.returncode == 0 and "ends the option to roll back" in done.stderr, done
-    assert upgrading.cluster_level(survivor) == upgrading.level_of(nodes.binary())
+    assert done.returncode == 0, done
     assert operators.told(survivor.api, "health", "--wait", "--timeout", "100")["healthy"]
+    assert upgrading.cluster_level(survivor) == 29

@@ -6,6 +6,7 @@ import operators
 import pytest
 import reading
 import servers
+import stored_clusters
 from botocore.config import Config
 from botocore.exceptions import ClientError
 from cluster import free_address, wait_until
@@ -99,24 +100,21 @@ def a_data_group_whose_only_voter_is_lost_is_replaced_and_blocks_no_trim(make_cl
 def a_coordination_group_whose_only_voter_is_lost_is_replaced(make_cluster):
     cluster = make_cluster()
     cluster.splits_groups = True
-    first = cluster.add("--feature-level=22", first=True)
-    cluster.add()
-    api = cluster.add().api
-    cluster.wait_settled()
-    # With two active nodes, the group keeps its single voter.
-    operators.told(api, "node", "drain", "3", "--wait")
-    first.stop()
-    first.start_command.remove("--feature-level=22")
-    first.start()
-    wait_until(lambda: cluster.status(3)["cluster_feature_level"] > 22, "the upgrade")
+    # This cluster has no coordination group yet. With two active nodes, a new one keeps its single voter.
+    first, _, last = stored_clusters.start_for_development(cluster, 8)
+    [drained] = map(str, {1, 2, 3} - cluster.nodes.keys())
+    operators.told(first.api, "node", "drain", drained)
+    servers.start(cluster, [last])
+    api = last.api
+    operators.told(api, "node", "drain", drained, "--wait")
     operators.told(api, "health", "--wait")
     with pytest.raises(ClientError, match="needs three running nodes"):
         _create_table(api, attempts=1)
-    group = cluster.status(3)["coordination_group"]
+    group = cluster.status(last.id)["coordination_group"]
     [voter] = voters(cluster)[group]
 
     cluster.replace(voter)
-    operators.told(api, "node", "undrain", "3")
+    operators.told(api, "node", "undrain", drained)
     cluster.wait_settled()
     assert cluster.coordination != group
     _create_table(api)

@@ -5,8 +5,6 @@ import urllib.error
 import urllib.request
 
 import pytest
-import servers
-import upgrading
 from cluster import wait_until
 from data_commands import Commands, numbered
 from splitting import group_ids, split, status
@@ -55,15 +53,3 @@ def a_paused_cluster_fills_no_new_node_but_finishes_a_decommission(start_cluster
     assert group_ids(api) == groups
     anabranch.output("balance", "resume")
     wait_until(lambda: b"balance:" not in anabranch.run("status").stdout, "a cluster at rest")
-
-
-def the_commands_wait_for_the_finish_of_an_upgrade(make_cluster):
-    cluster = make_cluster()
-    [member] = upgrading.configure(cluster, 1)
-    upgrading.run_older_build(cluster, member, 18)
-    servers.start(cluster, [member])
-    anabranch = upgrading.operator(member)
-    for words in (["balance", "pause"], ["group", "split", 1]):
-        assert "anabranch upgrade finish" in anabranch.error(*words)
-    anabranch.output("upgrade", "finish")
-    anabranch.output("balance", "pause")

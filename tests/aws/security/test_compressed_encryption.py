@@ -28,10 +28,8 @@ def cluster(make_cluster):
     return cluster
 
 
-def _start(cluster, settings="compress = true\n", older_level=None):
+def _start(cluster, settings="compress = true\n"):
     [member] = upgrading.configure(cluster, 1, f'[encryption]\nkey_file = "{cluster.key_file}"\n{settings}')
-    if older_level:
-        upgrading.run_older_build(cluster, member, older_level)
     servers.start(cluster, [member])
     return member
 
@@ -72,14 +70,10 @@ def nothing_is_compressed_without_the_setting(cluster):
     assert _file_bytes(member) > PLAIN_BYTES
 
 
-def records_shrink_only_after_the_upgrade_and_count_with_their_plain_size(cluster):
-    member = _start_with_stream(cluster, older_level=28)
-    assert "encryption.compress" in str(upgrading.wait_for_upgrade(member)["warnings"])
+def records_shrink_and_count_with_their_plain_size(cluster):
+    member = _start_with_stream(cluster)
     _put(member)
     before = _file_bytes(member)
-    assert before > PLAIN_BYTES
-
-    upgrading.operator(member).output("upgrade", "finish")
     _put(member)
     assert _file_bytes(member) - before < PLAIN_BYTES / 4
     assert _read(member.api) == LINES * 2
@@ -132,7 +126,7 @@ def a_queue_a_channel_and_the_tier_return_both_forms(cluster, tmp_path):
 
 
 @pytest.mark.parametrize("command", ["create", "salvage"])
-def a_backup_of_a_trimmed_chunk_restores_only_from_level_29(cluster, start_node, tmp_path, command):
+def a_backup_of_a_trimmed_chunk_restores(cluster, start_node, tmp_path, command):
     member = _start_with_stream(cluster)
     anabranch = upgrading.operator(member)
     kept = _put(member)[2]["SequenceNumber"]
@@ -144,13 +138,6 @@ def a_backup_of_a_trimmed_chunk_restores_only_from_level_29(cluster, start_node,
         anabranch.output("backup", "salvage", tmp_path / "backup", "--data-dir", member.data)
         member.start()
 
-    older = start_node("--feature-level=28", f"--key-file={cluster.key_file}")
-    assert "need feature level 29" in Commands(older.api).error("backup", "restore", tmp_path / "backup")
-    # An unfinished restore would reject these.
-    clients.kinesis(older.api).create_stream(StreamName="other", ShardCount=1)
-    clients.kinesis(older.api).delete_stream(StreamName="other")
-    older.stop()
-    upgraded = start_node(f"--key-file={cluster.key_file}", data_dir=older.data_dir)
-    Commands(upgraded.api).output("upgrade", "finish")
-    Commands(upgraded.api).output("backup", "restore", tmp_path / "backup")
-    assert _read(upgraded.api) == LINES[2:]
+    target = start_node(f"--key-file={cluster.key_file}")
+    Commands(target.api).output("backup", "restore", tmp_path / "backup")
+    assert _read(target.api) == LINES[2:]

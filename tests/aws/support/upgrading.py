@@ -14,9 +14,8 @@ from data_commands import Commands
 
 
 def level_of(binary: str) -> int:
-    """Builds of 0.1.0 do not print their level."""
     printed = re.search(r"feature level (\d+)", programs.run(binary, "--version").stdout)
-    assert printed, f"{binary} is older than 0.2.0"
+    assert printed, f"{binary} prints no level"
     return int(printed[1])
 
 

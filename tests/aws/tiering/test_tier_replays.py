@@ -141,7 +141,7 @@ def a_corrupt_page_does_not_cost_the_other_pages_of_its_request(long, corrupt):
 def this_build_and_the_last_release_read_the_pages_of_each_other(tmp_path, monkeypatch):
     release = programs.last_release()
     monkeypatch.setenv("ANABRANCH_BIN", release)
-    with replays.history(tmp_path, 1, LONG_RECORDS, "--feature-level=22") as history:
+    with replays.history(tmp_path, 1, LONG_RECORDS, "--feature-level=29") as history:
         monkeypatch.undo()
         assert history.replay(replays.get_records_of_100).gets == LONG_GETS + 1
         # The second kind of record is larger than a page.

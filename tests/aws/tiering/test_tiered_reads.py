@@ -46,15 +46,6 @@ def a_cluster_without_a_tier_rejects_a_local_retention(start_node):
     assert b"24 hours" in run.output("stream", "retention", "orders")
 
 
-def nothing_is_tiered_while_the_cluster_can_roll_back(start, tmp_path):
-    node = start(LOCAL, "--feature-level=21", "--stream=orders:1")
-    records = put(node.api, "orders")
-    assert "upgrade" in Commands(node.api).error("stream", "retention", "orders", "--local=1s")
-    assert "tier" not in tiered.storage(node.api, "orders") and read(node.api, "orders") == records
-    node.stop()
-    assert not list((tmp_path / "tier").iterdir())
-
-
 def only_an_operator_may_tier_a_stream_or_verify_it(tmp_path):
     (tmp_path / "tier").mkdir()
     users = users_with(owner=[allow(["kinesis:*"], Resource="*")])

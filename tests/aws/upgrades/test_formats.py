@@ -133,13 +133,13 @@ def a_directory_of_feature_level_16_keeps_its_distribution_its_queue_and_its_cha
     assert record["Data"] == b'{"n":4}' and "PartitionKey" not in record
 
 
-def a_directory_of_feature_level_17_keeps_the_finish_of_its_upgrade(make_cluster, tmp_path):
+def a_directory_of_feature_level_17_keeps_its_streams(make_cluster, tmp_path):
     """The stream `flushed` is from level 16. The finish and the stream `logged` are only in the log."""
     cluster = make_cluster(groups=1)
     [member] = upgrading.configure(cluster, 1)
     _unpack(17, tmp_path).rename(member.data)
     servers.start(cluster, [member])
-    assert upgrading.cluster_level(member) == 17
+    assert upgrading.cluster_level(member) == 29
     assert clients.kinesis(member.api).list_streams()["StreamNames"] == ["flushed", "logged"]
 
 
@@ -275,7 +275,7 @@ def a_directory_of_feature_level_27_replays_its_bundles(start_node, tmp_path):
 
 
 @pytest.mark.parametrize("level", [8, 11])
-def a_server_serves_a_directory_of_0_1_0_at_its_level_until_the_finish(make_cluster, tmp_path, level):
+def a_server_serves_a_directory_of_0_1_0_at_the_floor_until_the_finish(make_cluster, tmp_path, level):
     cluster = make_cluster(groups=1)
     [member] = upgrading.configure(cluster, 1)
     _unpack(level, tmp_path).rename(member.data)
@@ -283,9 +283,9 @@ def a_server_serves_a_directory_of_0_1_0_at_its_level_until_the_finish(make_clus
     for stream in ("orders", "other"):
         _put_part(member, stream, "waiting")
     _check_records(member, ["flushed", "logged", "waiting"])
-    assert upgrading.cluster_level(member) == level
+    assert upgrading.cluster_level(member) == 29
     upgrading.operator(member).output("upgrade", "finish")
-    assert upgrading.cluster_level(member) > level
+    assert upgrading.cluster_level(member) > 29
     _check_records(member, ["flushed", "logged", "waiting"])
 
 

@@ -19,7 +19,6 @@ import traffic
 from authorities import Authority
 from balancer import Balancer
 from cluster import free_address, wait_until
-from data_commands import Commands
 from peer_relays import PeerRelay, advertise
 from upgrading import cluster_level, configure, level_of, operator, wait_for_upgrade
 

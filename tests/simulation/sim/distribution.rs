@@ -8,7 +8,6 @@ use crate::node::Serving;
 use anabranch_api::{
     Kinesis, Numbering, PutEntry, PutRecords, RequestContext, StreamSelector, UpdateStreamRecordDistributionStrategy,
 };
-use anabranch_catalog::{BeginReshard, IDEMPOTENCE_LEVEL, ReshardStep, Shard};
 use anabranch_cluster::propose;
 use anabranch_types::limits::ON_DEMAND_SHARDS_INITIAL;
 use anabranch_types::{AccountId, HashKey, PartitionKey, RecordDistribution, RequestId, ShardId, StreamName, WriterId};
@@ -112,10 +111,6 @@ impl World {
             let within = if abandons { Duration::from_millis(rng.random_range(1..=40)) } else { RESPONSE_TIMEOUT };
             let entries: Vec<PutEntry> = texts.iter().map(|text| entry(&key, text)).collect();
             let put = self.any_node(rng).call(within, move |serving| async move {
-                // Before the upgrade, records would have no identity.
-                if serving.metadata.view().load().feature_level < IDEMPOTENCE_LEVEL {
-                    return None;
-                }
                 let call = RequestContext { numbering: Numbering::ByPosition(writer), ..context(&serving, request) };
                 Some(serving.gateway.put_records(&call, PutRecords { stream: events(), entries }).await)
             });

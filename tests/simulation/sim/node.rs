@@ -428,6 +428,7 @@ impl SimulatedNode {
         let options = StorageOptions {
             scrub: self.plan.scrubs().then_some(scrub),
             tick_every: TICK_EVERY,
+            index_after: if self.plan.first_level < FEATURE_LEVEL { UPGRADE_AFTER } else { Duration::ZERO },
             // The records of a run are small. With zones, a leader outlines the reads below this size.
             follower_read_bytes_min: if self.plan.has_zones() { 8 << 10 } else { 1 },
             limits: None,

@@ -2,7 +2,7 @@
 
 use crate::crashes::Role;
 use crate::faults::{Fault, Kind};
-use anabranch_catalog::{EXTENTS_LEVEL, FEATURE_LEVEL, PlacementOptions, Thresholds};
+use anabranch_catalog::{FEATURE_LEVEL, LEVEL_MIN, PlacementOptions, Thresholds};
 use anabranch_consensus::GroupOptions;
 use anabranch_types::Timestamp;
 use anabranch_types::limits::ON_DEMAND_SHARDS_INITIAL;
@@ -80,7 +80,8 @@ pub struct Plan {
     pub lag_bytes_max: u64,
     /// How long a node may be down before its replicas are replaced. `None` never replaces them.
     pub replace_down_after: Option<Duration>,
-    /// The feature level of the new cluster. A lower one is raised soon after the stream is created.
+    /// The feature level of the new cluster. A lower one is raised soon after the stream is created, and such a
+    /// cluster also writes its first buckets without extents.
     pub first_level: u16,
     /// Whether a second stream is repeatedly created and deleted.
     pub deletes_streams: bool,
@@ -168,7 +169,7 @@ impl Plan {
             lag_bytes_max: [64 << 10, 256 << 10, 1 << 20, u64::MAX][(seed / 7 % 4) as usize],
             // A restore loses a disk, which must not happen while the dead node's replicas still move.
             replace_down_after: (seed % 3 == 2 && !restores).then_some(Duration::from_secs(3)),
-            first_level: if seed % 11 < 2 { EXTENTS_LEVEL - 1 } else { FEATURE_LEVEL },
+            first_level: if seed % 11 < 2 { LEVEL_MIN } else { FEATURE_LEVEL },
             deletes_streams: seed % 13 < 4,
             reports_limits,
             // As with `has_queue`, the seeds of `seeds.txt` stay as they are.

@@ -6,7 +6,6 @@
 use crate::client::{PutOutcome, RESPONSE_TIMEOUT, Record, World, context, entry, outcomes, stream};
 use crate::client_port::NoResponse;
 use anabranch_api::{ErrorCode, Kinesis, Numbering, PutRecords, RequestContext};
-use anabranch_catalog::IDEMPOTENCE_LEVEL;
 use anabranch_checker::Event;
 use anabranch_types::{RecordId, RequestId, WriterId};
 use parking_lot::Mutex;
@@ -127,10 +126,6 @@ impl World {
         let within = if fate == 0 { Duration::from_millis(rng.random_range(1..=40)) } else { RESPONSE_TIMEOUT };
         let entries = pending.iter().map(|own| entry(&own.record, None)).collect();
         let put = self.any_node(rng).call(within, move |serving| async move {
-            // Before the upgrade, records would have no identity.
-            if serving.metadata.view().load().feature_level < IDEMPOTENCE_LEVEL {
-                return None;
-            }
             let call = RequestContext { numbering, ..context(&serving, request) };
             Some(serving.gateway.put_records(&call, PutRecords { stream: stream(), entries }).await)
         });

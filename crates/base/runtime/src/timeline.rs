@@ -40,10 +40,6 @@ pub struct ExpiryDelay {
     pub deletion: Duration,
     /// The corrections among them.
     pub stepped: Duration,
-    /// The age of the newest correction. Zero without one. Only 0.4.0 reads it.
-    pub correction_age: Duration,
-    /// An operator has just confirmed this node's clock. Only older builds read it.
-    pub is_confirmed: bool,
 }
 
 impl Timeline {
@@ -60,8 +56,6 @@ impl Timeline {
         ExpiryDelay {
             deletion: self.gaps.iter().map(|gap| gap.length).sum(),
             stepped: corrections().map(|gap| gap.length).sum(),
-            correction_age: corrections().map(|gap| gap.age).min().unwrap_or_default(),
-            is_confirmed: false,
         }
     }
 

@@ -8,9 +8,6 @@ use anabranch_types::{Monotonic, Timestamp};
 use parking_lot::{Mutex, MutexGuard};
 use std::time::Duration;
 
-/// How long older builds can learn of an operator's confirmation.
-const CONFIRMED_FOR: Duration = Duration::from_secs(60);
-
 /// The source of timestamps, shared by all components of a node.
 #[derive(Debug, Default)]
 pub struct TrustedWall(Mutex<Reading>);
@@ -25,7 +22,6 @@ struct Reading {
     monotonic: Monotonic,
     /// Set while the clock has been behind the stored time since the start.
     behind_since: Option<Monotonic>,
-    confirmed_until: Monotonic,
     expects_sleep: bool,
 }
 
@@ -68,8 +64,7 @@ impl TrustedWall {
     /// [`TrustedWall::now`], and the gaps in it.
     pub fn now_and_delay(&self, clock: &dyn Clock) -> (Timestamp, ExpiryDelay) {
         let reading = self.read(clock);
-        let is_confirmed = reading.monotonic < reading.confirmed_until;
-        (reading.timeline.now, ExpiryDelay { is_confirmed, ..reading.timeline.delay() })
+        (reading.timeline.now, reading.timeline.delay())
     }
 
     /// The timeline to store for [`TrustedWall::resume`].
@@ -104,9 +99,7 @@ impl TrustedWall {
 
     /// Forgets the gaps of shutdowns. A correction stays, because new records from before it look old.
     pub fn confirm_shutdowns(&self, clock: &dyn Clock) {
-        let mut reading = self.read(clock);
-        reading.timeline.gaps.retain(|gap| gap.is_correction);
-        reading.confirmed_until = reading.monotonic + CONFIRMED_FOR;
+        self.read(clock).timeline.gaps.retain(|gap| gap.is_correction);
     }
 
     fn read(&self, clock: &dyn Clock) -> MutexGuard<'_, Reading> {

@@ -10,7 +10,8 @@
 //! Lock order: `flushing`, `compaction_disabled`, `state`.
 
 mod budget;
-mod codec;
+#[cfg(test)]
+mod codec_tests;
 mod families;
 mod files;
 mod filtered;
@@ -44,7 +45,6 @@ use parking_lot::Mutex;
 use rocksdb::Options;
 
 use self::budget::Charge;
-use self::codec::CodecSwitch;
 use self::files::Files;
 pub use self::inspect::Witness;
 use self::ledger::FamilyNumber;
@@ -71,7 +71,6 @@ pub struct RocksStore {
     state: Mutex<State>,
     db: Db,
     bucket_options: Options,
-    codec: CodecSwitch,
     compaction_reserve_bytes: u64,
     ingest_from_bytes: u64,
     /// Column families whose automatic compaction is off.

@@ -19,14 +19,14 @@ pub(crate) enum Call {
     ExportCoordination { snapshot: u128, offset: u64 },
     /// The reply is whether the stream is active or updating, with its image as the payload.
     ExportStream(StreamUid),
-    /// As [`anabranch_cluster::BackupCall::ExportChunks`]. A shard that is gone counts as expired.
-    ExportChunks(StreamUid, ShardId, Counter),
+    /// Keeps the positions of the next variants.
+    RetiredExport,
     /// The payload is the image of the accounts.
     BeginRestore { backup: String, generation: u8 },
     /// The payload is a list of rows of a coordination snapshot.
     ImportCoordination,
-    /// Creates the stream and its shards. The payload is its image.
-    RestoreStream { stream: StreamUid, retention_min: Duration },
+    /// Keeps the positions of the next variants.
+    RetiredRestore,
     /// As [`anabranch_cluster::BackupCall::ImportChunks`].
     ImportChunks(StreamUid, ShardId),
     /// Seals the closed shards of a restored stream, once they have their records.
@@ -35,7 +35,7 @@ pub(crate) enum Call {
     FinishRestore { backup: String },
     /// Unwraps the data keys of the image in the payload. The reply is an `Option<String>`: why one of them failed.
     CheckKeys,
-    /// The reply is a [`RestoreInfo`]. From version 0.5.0, its payload is the feature level, as a `u16`, and then the
+    /// The reply is a [`RestoreInfo`]. Its payload is the feature level, as a `u16`, and then the
     /// request id of a hidden stream, as an `Option<u128>`.
     DescribeRestore,
     /// Fails unless the cluster can take streams of these names, with so many open shards and on-demand streams.
@@ -44,7 +44,7 @@ pub(crate) enum Call {
     BeginStreamRestore { backup: String, generation: u8, names: BTreeSet<String> },
     /// Serves the call in the payload, unless the restore of this generation has ended.
     During(u8),
-    /// Replaces `RestoreStream` from [`anabranch_catalog::STREAM_RESTORE_LEVEL`] on. It may give the stream a new uid,
+    /// Creates a stream and its shards from the image in the payload. It may give the stream a new uid,
     /// and the reply is the uid in this cluster.
     AdoptStream { retention_min: Duration },
     /// Undoes the restore of this generation. The reply is a `u64`: how many of its streams are still being deleted.
@@ -52,8 +52,8 @@ pub(crate) enum Call {
     /// Reports a backup without gaps that began so long ago. The node dates it, because the command's clock may be off.
     /// The payload is the interval of its series in seconds, as a `u32`, if it has one.
     RecordBackup(Duration),
-    /// Like `ExportChunks`, but corruption is not an error. The reply is a [`ReadablePage`], and is a gap only if no
-    /// replica can read that range.
+    /// The reply is a [`ReadablePage`] with its chunks, and is a gap only if no replica can read that range. A shard
+    /// that is gone counts as expired.
     ExportReadable(StreamUid, ShardId, Counter),
     /// The payload of the reply is that of [`anabranch_queue::Call::Export`].
     ExportQueue(QueueKey, ShardId),
@@ -118,7 +118,7 @@ pub(crate) const RESTORE_ENDED: &str = "another command has finished or cancelle
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RestoreInfo {
-    /// Whether the cluster has reached [`anabranch_catalog::STREAM_RESTORE_LEVEL`].
+    /// Always true. The command of 0.7.0 needs it.
     pub restores_streams: bool,
     pub latest: Option<LatestRestore>,
 }

@@ -17,7 +17,7 @@ pub enum BackupError {
     #[error("{0}")]
     NotOwner(String),
     /// The node's version does not know the call, or replies in a form that this version does not know.
-    #[error("{0}")]
+    #[error("{0}; use the command of the cluster's version")]
     UnknownCall(String),
     /// The restore of the call is no longer pending.
     #[error("{0}")]

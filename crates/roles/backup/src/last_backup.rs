@@ -1,7 +1,6 @@
 //! Reports a backup to its cluster, which exports the time of the last one as a metric.
 
 use crate::call::Call;
-use crate::error::BackupError;
 use crate::job::Job;
 use crate::manifest::Manifest;
 use crate::node::Node;
@@ -15,7 +14,6 @@ impl Job<'_> {
         let seconds = u32::try_from(interval.as_secs()).unwrap_or(u32::MAX);
         if manifest.is_complete()
             && let Err(error) = node.run(Call::RecordBackup(age), &pack(&seconds, &[])).await
-            && !matches!(error, BackupError::UnknownCall(_))
         {
             self.warn(format!("the cluster's metric of its last backup was not updated: {error}"));
         }

@@ -31,7 +31,7 @@ impl dyn Node + '_ {
         payload: &[u8],
     ) -> Result<(T, Bytes), BackupError> {
         let reply = self.call(pack(&call, payload)).await?;
-        unpack(&reply).map_err(|error| BackupError::UnknownCall(unreadable(error).to_string()))
+        unpack(&reply).map_err(|error| BackupError::UnknownCall(error.to_string()))
     }
 
     /// Sends a call whose reply is empty.

@@ -20,8 +20,6 @@ pub(crate) struct Exports<'a> {
     pub node: &'a dyn Node,
     wait: Duration,
     waits_until: OnceCell<Monotonic>,
-    /// Whether the node lacks [`Call::UnlessDown`].
-    is_old: Cell<bool>,
     /// Whether an image may show a shard as open that a stalled reshard has sealed.
     pub has_stalled_reshard: Cell<bool>,
 }
@@ -29,7 +27,7 @@ pub(crate) struct Exports<'a> {
 impl<'a> Exports<'a> {
     pub fn new(job: &'a Job<'a>, node: &'a dyn Node, wait: Duration) -> Self {
         let waits_until = OnceCell::new();
-        Exports { job, node, wait, waits_until, is_old: Cell::new(false), has_stalled_reshard: Cell::new(false) }
+        Exports { job, node, wait, waits_until, has_stalled_reshard: Cell::new(false) }
     }
 
     fn may_wait(&self) -> bool {
@@ -41,23 +39,20 @@ impl<'a> Exports<'a> {
 impl Node for Exports<'_> {
     fn call(&self, message: Bytes) -> LocalBoxFuture<'_, Result<Bytes, BackupError>> {
         Box::pin(async move {
-            while !self.is_old.get() {
-                match self.node.query::<bool>(Call::UnlessDown, &message).await {
-                    Ok((true, reply)) => return Ok(reply),
-                    Ok(_) if self.may_wait() => {
+            loop {
+                match self.node.query::<bool>(Call::UnlessDown, &message).await? {
+                    (true, reply) => return Ok(reply),
+                    _ if self.may_wait() => {
                         self.job.progress(|| "waiting for a replication group that has no majority".to_owned());
                         self.job.env.sleep(RETRY_INTERVAL).await;
                     }
-                    Ok((_, reply)) if reply.is_empty() => return Err(BackupError::NoMajority),
-                    Ok((_, image)) => {
+                    (_, reply) if reply.is_empty() => return Err(BackupError::NoMajority),
+                    (_, image) => {
                         self.has_stalled_reshard.set(true);
                         return Ok(image);
                     }
-                    Err(BackupError::UnknownCall(_)) => self.is_old.set(true),
-                    Err(error) => return Err(error),
                 }
             }
-            self.node.call(message).await
         })
     }
 }

@@ -22,7 +22,6 @@
 
 mod checks;
 mod choice;
-mod formats;
 mod rename;
 mod target;
 
@@ -154,10 +153,7 @@ impl Job<'_> {
     ) -> LocalBoxFuture<'a, Result<Restored, BackupError>> {
         Box::pin(async move {
             let target = Target::of(node).await?;
-            rename::check(&target, options)?;
-            if !options.streams.is_empty() {
-                target.check_level("--stream")?;
-            }
+            rename::check(options)?;
 
             let id = self.choose_and_pin(&target, options).await?;
             let pin = pin_of(&id, &target, options);
@@ -245,7 +241,6 @@ impl Job<'_> {
                  and restore through a gateway, or pass --allow-gaps to restore without that key"
             ));
         }
-        self.check_formats(target, &manifest, &state).await?;
         self.check_references(tier, (&manifest, &state), options).await?;
 
         let generation = self.generation(target, &manifest, options).await?;
@@ -313,17 +308,17 @@ impl Job<'_> {
         (self.report)(&format!("restoring backup {}", manifest.id));
         // A pending restore is not begun again. If it was cancelled meanwhile, that call would start a new one.
         if target.pending().is_none() {
-            restored.generation = begin(node, target, &manifest, &state, restored.generation, options).await?;
+            restored.generation = begin(node, &manifest, &state, restored.generation, options).await?;
         }
 
         // All further calls name this restore, so that they fail once another command has cancelled it.
         let during = During { node, generation: restored.generation };
-        let node: &dyn Node = if target.can_restore_streams { &during } else { node };
+        let node: &dyn Node = &during;
         let is_paused = target.level >= RESTORE_GAP_LEVEL;
         if !is_paused {
             self.announce_expiry(&manifest, &state, options)?;
         }
-        let uids = self.add_streams(node, target, &state, options.retention_min).await?;
+        let uids = self.add_streams(node, &state, options.retention_min).await?;
         if is_paused {
             pause_expiry(node, &manifest, &state, &uids).await?;
         }
@@ -398,35 +393,22 @@ impl Job<'_> {
     async fn add_streams(
         &self,
         node: &dyn Node,
-        target: &Target,
         state: &State,
         retention_min: Duration,
     ) -> Result<BTreeMap<StreamUid, StreamUid>, BackupError> {
         // A stream keeps its uid only if that is above all that the cluster has used: after stream 7, stream 5 would
         // become 8. So the uids are reserved one by one in ascending order, and the slow creation of the shards then
-        // runs concurrently. An older node cannot reserve, and gets one stream at a time.
-        let mut at_once = STREAMS_AT_ONCE;
-        for (nth, image) in state.streams.values().enumerate().filter(|_| target.can_restore_streams) {
+        // runs concurrently.
+        for (nth, image) in state.streams.values().enumerate() {
             self.progress(|| format!("adding stream {} of {}", nth + 1, state.streams.len()));
-            match node.run(Call::ReserveStream { retention_min }, image).await {
-                Err(BackupError::UnknownCall(_)) => {
-                    at_once = 1;
-                    break;
-                }
-                reserved => reserved?,
-            }
+            node.run(Call::ReserveStream { retention_min }, image).await?;
         }
 
         let added = state.streams.iter().enumerate().map(|(nth, (source, image))| async move {
             self.progress(|| format!("creating the shards of stream {} of {}", nth + 1, state.streams.len()));
-            let uid = if target.can_restore_streams {
-                node.query(Call::AdoptStream { retention_min }, image).await?.0
-            } else {
-                node.run(Call::RestoreStream { stream: *source, retention_min }, image).await.map(|()| *source)?
-            };
-            Ok((*source, uid))
+            Ok((*source, node.query(Call::AdoptStream { retention_min }, image).await?.0))
         });
-        futures::stream::iter(added).buffer_unordered(at_once).try_collect().await
+        futures::stream::iter(added).buffer_unordered(STREAMS_AT_ONCE).try_collect().await
     }
 
     async fn import_coordination(&self, node: &dyn Node, rows: &[(Vec<u8>, Vec<u8>)]) -> Result<(), BackupError> {
@@ -464,7 +446,6 @@ async fn pause_expiry(
 /// has begun this restore first.
 async fn begin(
     node: &dyn Node,
-    target: &Target,
     manifest: &Manifest,
     state: &State,
     generation: u8,
@@ -476,9 +457,6 @@ async fn begin(
         node.run(Call::BeginRestore { backup, generation }, &state.accounts).await?;
     } else {
         node.run(Call::BeginStreamRestore { backup, generation, names }, &[]).await?;
-    }
-    if !target.can_restore_streams {
-        return Ok(generation);
     }
 
     let begun = Target::of(node).await?.latest;

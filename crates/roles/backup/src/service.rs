@@ -8,7 +8,7 @@ mod restore;
 mod tier;
 
 use crate::call::{Call, ClusterInfo};
-use anabranch_catalog::{BACKUP_LEVEL, Image, RestoreStage, ShardMap, UPGRADE_ADVICE};
+use anabranch_catalog::{Image, RestoreStage, ShardMap};
 use anabranch_cluster::{BackupCall, MetadataNode, MetadataRouter, NodeError, Router, ViewWatch, pack, unpack};
 use anabranch_gateway::AuthorizedGateway;
 use anabranch_kms::Kms;
@@ -80,7 +80,6 @@ impl BackupService {
         match call {
             Call::ExportAges
             | Call::PauseExpiry(..)
-            | Call::ExportChunks(..)
             | Call::ExportCoordination { .. }
             | Call::ExportQueue(..)
             | Call::ExportReadable(..)
@@ -98,18 +97,11 @@ impl BackupService {
     }
 
     async fn dispatch(&self, message: &Bytes) -> Result<Bytes, CallFailed> {
-        let level = self.view.load().feature_level;
-        if level < BACKUP_LEVEL {
-            let reason = format!("the cluster is at feature level {level}, and backups need {BACKUP_LEVEL}");
-            return Err(rejected(format!("{reason}: {UPGRADE_ADVICE}")));
-        }
-
         let (call, payload) = unpack::<Call>(message)?;
         match call {
             Call::Describe => self.describe().await,
             Call::ExportCoordination { snapshot, offset } => self.export_coordination(snapshot, offset).await,
             Call::ExportStream(uid) => self.export_stream(uid).await,
-            Call::ExportChunks(uid, shard, from) => Ok(self.export_chunks(uid, shard, from).await??),
             Call::ExportReadable(uid, shard, from) => self.export_readable(uid, shard, from).await,
             Call::ExportQueue(key, shard) => self.export_queue(key, shard).await,
             Call::ExportTier(uid, shard) => self.export_tier(uid, shard).await,

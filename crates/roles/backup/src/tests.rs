@@ -14,7 +14,7 @@ mod references;
 mod round_trip;
 
 use crate::Node;
-use crate::call::{Call, ClusterInfo};
+use crate::call::{Call, ClusterInfo, LatestRestore, RestoreInfo};
 use crate::*;
 use anabranch_catalog::*;
 use anabranch_cluster::{ChunkPage, ReadablePage, TierRead, pack, unpack};
@@ -148,7 +148,20 @@ impl State {
                     (Some(backup), generation, true);
             }
             Call::ImportCoordination => self.coordination.rows = decode(payload).expect("rows"),
-            Call::RestoreStream { .. } => self.image = payload.to_vec(),
+            Call::During(_) => return self.serve_packed(payload),
+            Call::UnlessDown => return pack(&true, &self.serve_packed(payload)),
+            Call::DescribeRestore => {
+                let ClusterInfo { restored_from, generation, is_restoring: is_pending, .. } = self.info.clone();
+                let latest = |backup| LatestRestore { backup, generation, is_pending, ..LatestRestore::default() };
+                let info = RestoreInfo { restores_streams: true, latest: restored_from.map(latest) };
+                return pack(&info, &pack(&(LEVEL_MIN, None::<u128>), &[]));
+            }
+            Call::AdoptStream { .. } => {
+                self.image = payload.to_vec();
+                let uid = (1..1_000).map(StreamUid).find(|uid| manifest::stream_of(*uid, payload).is_ok());
+                return pack(&uid.expect("a stream"), &[]);
+            }
+            Call::ListLenders => return pack(&Vec::<u128>::new(), &[]),
             Call::ImportChunks(_, shard) => {
                 let chunks = self.shards.entry(shard).or_default();
                 let newest =
@@ -163,12 +176,17 @@ impl State {
             Call::ReadTier(_, TierRead::Beyond(_)) => return pack(&Vec::<String>::new(), &[]),
             Call::ReadTier(..) => return references::headers(payload),
             Call::ImportTier(_, shard) => references::import(self, shard, payload),
-            Call::SealShards(_) | Call::BorrowTier(..) => {}
+            Call::SealShards(_) | Call::BorrowTier(..) | Call::RecordBackup(_) | Call::ReserveStream { .. } => {}
             Call::RemoveEmptyStreams { .. } => return pack(&vec!["orders"], &[]),
             Call::FinishRestore { .. } => (self.info.is_restoring, self.info.streams) = (false, vec![UID]),
-            call => unreachable!("{call:?} is of a later feature level"),
+            call => unreachable!("{call:?} is not simulated"),
         }
         Bytes::new()
+    }
+
+    fn serve_packed(&mut self, message: &Bytes) -> Bytes {
+        let (call, payload) = unpack(message).expect("a call");
+        self.serve(call, &payload)
     }
 
     /// Pages have two chunks.
@@ -188,18 +206,19 @@ impl State {
     }
 }
 
+/// The call in `message`, without those that only wrap it.
+fn inner_call(message: &Bytes) -> (Call, Bytes) {
+    match unpack(message).expect("a call") {
+        (Call::During(_) | Call::UnlessDown, inner) => inner_call(&inner),
+        call => call,
+    }
+}
+
 impl Node for Cluster {
     fn call(&self, message: Bytes) -> LocalBoxFuture<'_, Result<Bytes, BackupError>> {
         let (mut state, (call, payload)) = (self.0.borrow_mut(), unpack::<Call>(&message).expect("a call"));
-        if matches!(
-            call,
-            Call::DescribeRestore
-                | Call::RecordBackup(_)
-                | Call::UnlessDown
-                | Call::ReserveStream { .. }
-                | Call::ListLenders
-                | Call::ExportAges
-        ) {
+        // As in 0.7.0.
+        if call == Call::ExportAges {
             return Box::pin(std::future::ready(Err(BackupError::UnknownCall("malformed or too new".to_owned()))));
         }
         state.calls += 1;

@@ -57,8 +57,6 @@ pub(crate) struct Upload<'a> {
 
 /// The state that the uploads of all streams share.
 pub(crate) struct Shared {
-    /// Whether the node lacks [`Call::ExportReadable`].
-    is_old: Cell<bool>,
     /// Whether a stream did not continue the base.
     pub has_diverged: Cell<bool>,
     readers: Semaphore,
@@ -92,7 +90,6 @@ impl<'a> Upload<'a> {
     /// `streams` are the records that the location has.
     pub fn new(job: &'a Job<'a>, node: &'a dyn Node, start: &'a Start, streams: Streams) -> Self {
         let shared = Rc::new(Shared {
-            is_old: Cell::new(false),
             has_diverged: Cell::new(false),
             readers: Semaphore::new(READERS_MAX),
             stored: RefCell::new(streams.clone()),
@@ -230,20 +227,11 @@ impl<'a> Upload<'a> {
         shard: ShardId,
         from: Counter,
     ) -> Result<(ReadablePage, Vec<StoredChunk>), BackupError> {
-        let chunks = |list: Bytes| StoredChunk::read_list(&list).map_err(unreadable);
-        if !self.shared.is_old.get() {
-            match available(self.node.query(Call::ExportReadable(uid, shard, from), &[]).await) {
-                Ok(Some((read, list))) => return Ok((read, chunks(list)?)),
-                Ok(None) => {
-                    let page = ChunkPage { next: Counter::END, tip: Counter::END, visible_from: Timestamp::EPOCH };
-                    return Ok((ReadablePage { page, is_gap: true }, Vec::new()));
-                }
-                Err(BackupError::UnknownCall(_)) => self.shared.is_old.set(true),
-                Err(error) => return Err(error),
-            }
-        }
-        let (page, list) = self.node.query::<ChunkPage>(Call::ExportChunks(uid, shard, from), &[]).await?;
-        Ok((page.into(), chunks(list)?))
+        let Some((read, list)) = available(self.node.query(Call::ExportReadable(uid, shard, from), &[]).await)? else {
+            let page = ChunkPage { next: Counter::END, tip: Counter::END, visible_from: Timestamp::EPOCH };
+            return Ok((ReadablePage { page, is_gap: true }, Vec::new()));
+        };
+        Ok((read, StoredChunk::read_list(&list).map_err(unreadable)?))
     }
 
     /// Where the export of each shard starts. That is after the last known chunk if the tier ends with it. Each backup would

@@ -13,7 +13,7 @@ use crate::router::follower_reads::{Follower, ReadOf};
 use crate::router::leader_calls::{LeaderCalls, Nodes};
 use crate::view::{ClusterView, ViewWatch};
 use crate::wire::PeerLinks;
-use anabranch_catalog::{BeginDeleteStreamByUid, BeginDeleteStreamByUidError, Command, NodeState, ZONE_READS_LEVEL};
+use anabranch_catalog::{BeginDeleteStreamByUid, BeginDeleteStreamByUidError, NodeState};
 use anabranch_runtime::Env;
 use anabranch_types::{AccountId, GroupId, MapVersion, Monotonic, NodeId, RequestId, StreamName, StreamUid, Timestamp};
 use bytes::Bytes;
@@ -160,7 +160,7 @@ where
     fn in_zone(&self, group: GroupId, leader: NodeId) -> Option<NodeId> {
         let view = self.view.load();
         let zone = &view.map.node(self.this).filter(|this| !this.zone.is_empty() && !this.zone.is_machine())?.zone;
-        if view.feature_level < ZONE_READS_LEVEL || view.map.node(leader)?.zone == *zone {
+        if view.map.node(leader)?.zone == *zone {
             return None;
         }
         let voters = view.map.group(group)?.voters().filter_map(|replica| view.map.node(replica.node));
@@ -263,11 +263,6 @@ fn view_lags() -> NodeError {
     NodeError::Unknown { reason: "this node's view of the catalog lags behind the leader's".to_owned() }
 }
 
-/// Not retried: only the client knows whether it means the new stream.
-fn name_reused() -> NodeError {
-    NodeError::unavailable("the stream name now belongs to a different stream")
-}
-
 impl MetadataNode for MetadataRouter {
     fn create_stream(
         &self,
@@ -300,34 +295,7 @@ impl MetadataNode for MetadataRouter {
             let (_, is_newest) = self.newest(deadline).await?;
             let named = self.view.load().map.stream_named(account, &name).map(|map| map.stream.uid);
             let Some(uid) = named else { return if is_newest { Ok(false) } else { Err(view_lags()) } };
-
-            if self.view.load().feature_level >= BeginDeleteStreamByUid::KIND.level() {
-                return self.delete_by_uid(uid, is_newest, deadline).await;
-            }
-
-            // Below that level, the catalog deletes only by name.
-            let is_gone = move |view: &ClusterView| view.map.stream(uid).is_none();
-            let delete = |node: Arc<dyn MetadataNode>, attempt: Attempt| {
-                let name = name.clone();
-                async move {
-                    if attempt == Attempt::Retry {
-                        // An attempt whose reply was lost may have deleted it, and the name may have been reused since.
-                        self.version().await?;
-                        let view = self.view.load();
-                        if is_gone(&view) {
-                            // If the view lagged, the pinned stream may predate the call, and the intended one may
-                            // still exist.
-                            let is_done = is_newest || view.map.stream_named(account, &name).is_none();
-                            return if is_done { Ok(true) } else { Err(name_reused()) };
-                        }
-                    }
-                    node.delete_stream(account, name).await
-                }
-            };
-
-            self.leaders.call_with_attempt(GroupId::METADATA, deadline, delete).await?;
-            self.wait_for_view(is_gone).await;
-            Ok(true)
+            self.delete_by_uid(uid, is_newest, deadline).await
         })
     }
 

@@ -2,7 +2,7 @@
 
 mod moves;
 
-use anabranch_catalog::{ShardMap, TokenKeys};
+use anabranch_catalog::{LEVEL_MIN, ShardMap, TokenKeys};
 use anabranch_types::{StreamLimits, StreamUid};
 use arc_swap::ArcSwap;
 use std::sync::Arc;
@@ -18,6 +18,13 @@ pub struct ClusterView {
     pub keys: Option<TokenKeys>,
     /// The feature level that every node supports (D15). 0 before the cluster is bootstrapped.
     pub feature_level: u16,
+}
+
+impl ClusterView {
+    /// Whether the cluster must still rise to [`LEVEL_MIN`]. Until then it may have nodes that a new format would stop.
+    pub fn is_below_floor(&self) -> bool {
+        (1..LEVEL_MIN).contains(&self.feature_level)
+    }
 }
 
 /// A cell that the metadata role writes and gateways read without locks. Clones share it.

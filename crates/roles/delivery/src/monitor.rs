@@ -4,7 +4,6 @@
 use crate::limits::MONITOR_INTERVAL;
 use crate::{Delivery, channels, shard_io};
 use anabranch_api::{ApiError, ChannelDelivery};
-use anabranch_catalog::CHANNELS_LEVEL;
 use anabranch_channel::{ChannelKey, Command, Cursor, Progress, Totals, utc};
 use anabranch_gateway::ChannelHandle;
 use anabranch_metric_store::KinesisMetric;
@@ -35,7 +34,7 @@ pub(crate) async fn run(delivery: Arc<Delivery>, metrics: Arc<Mutex<String>>) {
         let is_leader = {
             let view = delivery.gateway.view().load();
             is_clean &= channels(&view.map).is_empty() && view.map.pending_restore().is_none();
-            view.feature_level >= CHANNELS_LEVEL && view.map.coordination_group().is_some_and(&delivery.leads)
+            view.map.coordination_group().is_some_and(&delivery.leads)
         };
         let mut text = String::new();
         if is_leader && !is_clean {

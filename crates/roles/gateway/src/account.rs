@@ -5,7 +5,7 @@ use anabranch_api::{
     AccountLimits, AccountSettings, ApiError, BillingCommitment, RequestContext, UpdateAccountSettings, messages,
 };
 use anabranch_catalog::{
-    CommandKind, CommitmentChange, UpdateAccountSettings as Command, UpdateAccountSettingsError as CommandError,
+    CommitmentChange, UpdateAccountSettings as Command, UpdateAccountSettingsError as CommandError,
 };
 use anabranch_types::AttachmentKind;
 
@@ -41,7 +41,6 @@ pub(crate) async fn update_account_settings(
     context: &RequestContext,
     request: UpdateAccountSettings,
 ) -> Result<AccountSettings, ApiError> {
-    gateway.check_level(CommandKind::UpdateAccountSettings)?;
     let command = Command {
         account: context.account,
         commitment: if request.is_committed { CommitmentChange::Begin } else { CommitmentChange::End },

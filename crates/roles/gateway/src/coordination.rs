@@ -4,7 +4,7 @@ use crate::gateway::Gateway;
 use crate::records::pacing::Slot;
 use crate::resolve::{node_failed, read_failed};
 use anabranch_api::{ApiError, ErrorCode, RequestContext, messages};
-use anabranch_catalog::{CommandKind, CreateCoordinationGroup, NodeRole};
+use anabranch_catalog::{CreateCoordinationGroup, NodeRole};
 use anabranch_cluster::{Attempt, Cause, ClusterView, NodeError};
 use anabranch_coordination::{Command, Executed, Query, Reply, Request, State, decode, encode};
 use anabranch_runtime::Holder;
@@ -170,7 +170,6 @@ async fn writable_group(gateway: &Gateway, context: &RequestContext) -> Result<G
 }
 
 async fn create_group(gateway: &Gateway) -> Result<GroupId, ApiError> {
-    gateway.check_level(CommandKind::CreateCoordinationGroup)?;
     let command = CreateCoordinationGroup { node: responsive_node(gateway).await? };
     let created = gateway.propose(&command).await?.map_err(messages::not_yet)?;
     gateway.refresh().await?;

@@ -9,7 +9,7 @@ use crate::gateway::Gateway;
 use crate::groups::read_budget;
 use crate::resolve::{read_failed, shard_read_failed};
 use anabranch_api::{ApiError, ErrorCode, Numbering, Principal, Record, RequestContext, messages};
-use anabranch_catalog::{Attachment, RUNNING_TIME_LEVEL, Shard, ShardMap, StreamMap};
+use anabranch_catalog::{Attachment, Shard, ShardMap, StreamMap};
 use anabranch_channel::{ChannelKey, Cursor, Destination, Progress, Stage};
 use anabranch_cluster::{Attempt, NodeError, ReadGrant, ReadRequest, ShardKey, ViewWatch};
 use anabranch_coordination::{Command, Query, Reply};
@@ -164,12 +164,8 @@ impl ChannelHandle {
         holder: Holder,
         records: Chunks,
     ) -> Option<(ChannelRead, Counter)> {
-        let router = &self.gateway.router;
-        let horizon = if self.gateway.view.load().feature_level < RUNNING_TIME_LEVEL {
-            router.agreed_time(shard.group).await?.proven?.plus(SKIP_MARGIN).minus(self.map.stream.retention)
-        } else {
-            router.horizon(&self.map.stream, [shard.group].into(), SKIP_MARGIN, self.deadline()).await?
-        };
+        let horizon =
+            self.gateway.router.horizon(&self.map.stream, [shard.group].into(), SKIP_MARGIN, self.deadline()).await?;
 
         // Round down to a whole minute. Otherwise a step could chase the advancing horizon through a busy shard
         // forever.

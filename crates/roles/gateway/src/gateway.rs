@@ -14,7 +14,7 @@ use crate::records::pacing::Pacing;
 use crate::refresh::Refresh;
 use crate::resolve::{node_failed, read_failed};
 use anabranch_api::{ApiError, ErrorCode, Operation, RequestContext, messages};
-use anabranch_catalog::{Command, CommandKind, ScalingRules, TokenKeys};
+use anabranch_catalog::{Command, ScalingRules, TokenKeys};
 use anabranch_channel::PermittedBucket;
 use anabranch_cluster::{ClusterView, MetadataNode, PeerLinks, Router, ViewWatch};
 use anabranch_kms::{Kms, NoKeys};
@@ -285,17 +285,6 @@ impl Gateway {
         if let Either::Right(_) = select(seen, timeout).await {
             tracing::warn!("this node's view of the catalog lags behind the leader's");
         }
-    }
-
-    /// Whether every node supports the command (D15).
-    pub(crate) fn has_level(&self, view: &ClusterView, command: CommandKind) -> bool {
-        view.feature_level >= command.level()
-    }
-
-    /// # Errors
-    /// `ServiceUnavailable` until every node supports the command (D15).
-    pub(crate) fn check_level(&self, command: CommandKind) -> Result<(), ApiError> {
-        if self.has_level(&self.view.load(), command) { Ok(()) } else { Err(messages::cluster_below_level()) }
     }
 
     /// The earlier of the request's deadline and `timeout` from now.

@@ -14,7 +14,7 @@ use anabranch_api::{
     ApiError, DisableEnhancedMonitoring, EnableEnhancedMonitoring, EnhancedMonitoringOutput, RequestContext,
     StreamSelector, messages,
 };
-use anabranch_catalog::{CommandKind, MetricsChange, SetShardMetrics, SetShardMetricsError, ShardMap, StreamMap};
+use anabranch_catalog::{MetricsChange, SetShardMetrics, SetShardMetricsError, ShardMap, StreamMap};
 use anabranch_metric_store::{Exists, Scope, Source};
 use anabranch_types::ShardMetrics;
 use std::collections::BTreeSet;
@@ -65,7 +65,6 @@ async fn change(
     direction: MetricsChange,
 ) -> Result<EnhancedMonitoringOutput, ApiError> {
     let map = resolve::latest_stream(gateway, context, selector).await?;
-    gateway.check_level(CommandKind::SetShardMetrics)?;
 
     let command = SetShardMetrics { uid: map.stream.uid, metrics, direction, request: context.request_id };
     let stream = &map.stream.name;

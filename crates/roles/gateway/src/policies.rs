@@ -7,12 +7,8 @@ use anabranch_api::{
     ApiError, DeleteResourcePolicy, GetResourcePolicy, PutResourcePolicy, RequestContext, ResourceArn, StreamStatus,
     messages,
 };
-use anabranch_catalog::{
-    CommandKind, POLICY_LANGUAGE_LEVEL, RemovePolicy, RemovePolicyError, SetPolicy, SetPolicyError,
-};
-use anabranch_policy::{
-    CHANNEL_ACTIONS, CONSUMER_ACTIONS, InvalidPolicy, Policy, QUEUE_ACTIONS, STREAM_ACTIONS, is_extended,
-};
+use anabranch_catalog::{RemovePolicy, RemovePolicyError, SetPolicy, SetPolicyError};
+use anabranch_policy::{CHANNEL_ACTIONS, CONSUMER_ACTIONS, InvalidPolicy, Policy, QUEUE_ACTIONS, STREAM_ACTIONS};
 use anabranch_types::{AttachmentKind, without_bom};
 
 /// AWS's response for a resource without a policy. Source: recorded responses.
@@ -34,19 +30,11 @@ pub(crate) async fn put_resource_policy(
     request: PutResourcePolicy,
 ) -> Result<(), ApiError> {
     check(context, &request)?;
-    gateway.check_level(CommandKind::SetPolicy)?;
     gateway.refresh().await?;
-    // An older node would fail every call on the resource, including the one that deletes the policy.
-    if gateway.view.load().feature_level < POLICY_LANGUAGE_LEVEL && is_extended(&request.policy) {
-        return Err(messages::invalid_policy(
-            "Older nodes cannot evaluate a condition of this policy. Finish the cluster's upgrade, and retry",
-        ));
-    }
-
     let found = resource::find(gateway, context, &request.resource).await?;
     let stream = &found.map.stream;
     let account = context.account;
-    // Older nodes cannot parse a byte order mark, and neither can many clients of GetResourcePolicy.
+    // Many clients of GetResourcePolicy cannot parse a byte order mark.
     let text = without_bom(&request.policy).to_owned();
     let command = SetPolicy { uid: stream.uid, consumer: found.consumer, text, request: context.request_id };
     let outcome = gateway.propose(&command).await?;
@@ -89,7 +77,6 @@ pub(crate) async fn delete_resource_policy(
     context: &RequestContext,
     request: DeleteResourcePolicy,
 ) -> Result<(), ApiError> {
-    gateway.check_level(CommandKind::RemovePolicy)?;
     gateway.refresh().await?;
     let found = resource::find(gateway, context, &request.resource).await?;
     let stream = &found.map.stream;

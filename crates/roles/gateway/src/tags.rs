@@ -2,7 +2,6 @@
 
 pub(crate) mod change;
 pub(crate) mod rules;
-pub(crate) mod tag_new_stream;
 
 use crate::consumers::lookup;
 use crate::gateway::Gateway;

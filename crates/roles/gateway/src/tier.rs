@@ -7,7 +7,7 @@ use anabranch_api::{
     ApiError, ErrorCode, GiveUpTierRange, RequestContext, StreamTier, TierRange, TierVerified, UpdateLocalRetention,
     VerifyTier, messages,
 };
-use anabranch_catalog::{CommandKind, SetLocalRetention, Shard, StreamMap, TierError, Tiering};
+use anabranch_catalog::{SetLocalRetention, Shard, StreamMap, TierError, Tiering};
 use anabranch_cluster::{NodeError, ShardKey, TierCall, TierReply, UnreadableRange};
 use anabranch_types::{GroupId, SequenceNumber, Timestamp};
 use futures::future::try_join_all;
@@ -25,7 +25,6 @@ pub(crate) async fn update_local_retention(
     request: UpdateLocalRetention,
 ) -> Result<(), ApiError> {
     let map = resolve::latest_stream(gateway, context, &request.stream).await?;
-    gateway.check_level(CommandKind::SetLocalRetention)?;
     let local_retention = request.local_retention;
     if local_retention.is_some() {
         gateway.view.wait_within(TIER_WAIT, |view| view.map.active_tier().is_some()).await;

@@ -5,7 +5,7 @@ use crate::{convert, resolve};
 use anabranch_api::{
     ApiError, DescribeTrim, ErasingNode, ErrorCode, RequestContext, TrimPoint, TrimStream, Trimmed, messages,
 };
-use anabranch_catalog::{CommandKind, Shard, StreamMap, TrimStreamError};
+use anabranch_catalog::{Shard, StreamMap, TrimStreamError};
 use anabranch_cluster::{NodeError, ShardKey, TrimCall, TrimStep, call_within};
 use anabranch_types::{Monotonic, NodeId, RecordMark, SequenceNumber, StreamUid};
 use futures::future::{join_all, try_join_all};
@@ -24,7 +24,6 @@ pub(crate) async fn trim_stream(
     request: TrimStream,
 ) -> Result<Trimmed, ApiError> {
     let map = resolve::latest_stream(gateway, context, &request.stream).await?;
-    gateway.check_level(CommandKind::TrimStream)?;
     let uid = map.stream.uid;
     let name = &map.stream.name;
 

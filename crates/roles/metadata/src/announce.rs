@@ -1,6 +1,6 @@
 //! Reports a node's addresses, feature level, zone, roles, name and limits to the catalog.
 
-use anabranch_catalog::{CommandKind, DescribeNode, LabelNode, SetNodeLimits, UpdateNode, UpdateNodeError, Zone};
+use anabranch_catalog::{DescribeNode, LabelNode, SetNodeLimits, UpdateNode, UpdateNodeError, Zone};
 use anabranch_cluster::{ClusterView, MetadataNode, MetadataRouter, NodeError, ViewWatch, propose};
 use anabranch_runtime::{Env, OnFailure};
 use futures::future::BoxFuture;
@@ -56,10 +56,9 @@ pub fn announce<'a>(
     })
 }
 
-/// Records the node's roles and name, as soon as every node supports them. Retries until the catalog responds.
-pub fn announce_label(metadata: MetadataRouter, label: LabelNode, view: ViewWatch, env: Env) -> BoxFuture<'static, ()> {
+/// Records the node's roles and name. Retries until the catalog responds.
+pub fn announce_label(metadata: MetadataRouter, label: LabelNode, env: Env) -> BoxFuture<'static, ()> {
     Box::pin(async move {
-        view.wait(|view| view.feature_level >= CommandKind::LabelNode.level()).await;
         loop {
             match propose(&metadata, &label).await {
                 Ok(Ok(_)) => return,
@@ -102,9 +101,7 @@ async fn keep_limits(metadata: impl MetadataNode, command: SetNodeLimits, view: 
 }
 
 fn differs(command: &SetNodeLimits, view: &ClusterView) -> bool {
-    view.feature_level >= CommandKind::SetNodeLimits.level()
-        && view.map.node(command.node).is_some()
-        && view.map.node_limits(command.node) != command.limits
+    view.map.node(command.node).is_some() && view.map.node_limits(command.node) != command.limits
 }
 
 async fn propose_limits(metadata: &dyn MetadataNode, command: &SetNodeLimits) {
@@ -121,7 +118,7 @@ async fn update_catalog(
         return Ok(Err(rejection));
     }
     let UpdateNode { node, incarnation, .. } = *update;
-    // A cluster at an older feature level rejects this. It is retried at the next start.
+    // A leader of the first release may reject this. It is retried at the next start.
     match propose(metadata, &DescribeNode { node, incarnation, zone: zone.clone() }).await {
         Ok(Ok(_)) => {}
         Ok(Err(rejection)) => tracing::info!(%rejection, "the catalog rejected this node's zone"),

@@ -6,8 +6,8 @@
 use crate::metadata::MetadataService;
 use crate::propose::{check_leader, decoded, propose};
 use anabranch_catalog::{
-    ActivatePlacedStream, ActivateStream, Command, CommandKind, CreateStream, CreateStreamError, Shard, Stream,
-    StreamCreated, StreamMap, StreamStatus,
+    ActivatePlacedStream, Command, CommandKind, CreateStream, CreateStreamError, Shard, Stream, StreamCreated,
+    StreamMap, StreamStatus,
 };
 use anabranch_cluster::{Cause, ClusterView, CreateStreamReply, MetadataNode, NewShards, NodeError};
 use anabranch_types::{AccountId, GroupId, Monotonic, RequestId, StreamName, StreamUid};
@@ -118,14 +118,9 @@ pub(crate) async fn finish_create(service: &MetadataService, uid: StreamUid) -> 
 async fn activate(service: &MetadataService, map: &StreamMap) -> Result<(), NodeError> {
     let metadata = &service.metadata;
     let uid = map.stream.uid;
-    let view = metadata.view.load();
-    let activated = if view.feature_level >= CommandKind::ActivatePlacedStream.level() {
-        let groups = map.shards().iter().map(|shard| shard.group).collect();
-        propose(&metadata.group, &ActivatePlacedStream { uid, groups }).await?.map_err(|error| error.to_string())
-    } else {
-        propose(&metadata.group, &ActivateStream { uid }).await?.map_err(|error| error.to_string())
-    };
-    activated.map_err(|reason| NodeError::Unknown { reason })?;
+    let groups = map.shards().iter().map(|shard| shard.group).collect();
+    let activated = propose(&metadata.group, &ActivatePlacedStream { uid, groups }).await?;
+    activated.map_err(|error| NodeError::Unknown { reason: error.to_string() })?;
     tracing::info!(stream = %map.stream.name, shards = map.shards().len(), "stream is active");
     Ok(())
 }

@@ -2,33 +2,15 @@
 
 use crate::metadata::MetadataService;
 use crate::propose::{decoded, propose};
-use anabranch_catalog::{
-    BeginDeleteStream, BeginDeleteStreamByUid, BeginDeleteStreamError, DeferDrop, FinishDeleteStream, StreamDeleting,
-    StreamMap,
-};
+use anabranch_catalog::{BeginDeleteStreamByUid, DeferDrop, FinishDeleteStream, StreamDeleting, StreamMap};
 use anabranch_cluster::NodeError;
-use anabranch_types::{AccountId, GroupId, StreamName, StreamUid};
+use anabranch_types::{GroupId, StreamUid};
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// How long the call waits for a group. If it fails, the controllers finish the work.
 const GROUP_TIMEOUT: Duration = Duration::from_secs(30);
-
-pub(crate) async fn delete_stream(
-    service: &MetadataService,
-    account: AccountId,
-    name: StreamName,
-) -> Result<bool, NodeError> {
-    match propose(&service.metadata.group, &BeginDeleteStream { account, name }).await? {
-        Ok(deleting) => {
-            finish_begun(service, deleting).await?;
-            Ok(true)
-        }
-        Err(BeginDeleteStreamError::NotFound) => Ok(false),
-        Err(rejection @ BeginDeleteStreamError::Protected) => Err(NodeError::unavailable(rejection)),
-    }
-}
 
 /// Finishes the deletion begun by a [`BeginDeleteStreamByUid`] with this encoded outcome.
 ///

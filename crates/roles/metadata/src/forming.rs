@@ -54,8 +54,12 @@ impl ListedPeers {
 
 impl Metadata {
     /// # Errors
-    /// [`Cause::Forming`] if a command of this `kind` would let clients store data too early.
+    /// [`Cause::Forming`] if a command of this `kind` would let clients store data too early. Below the floor of the
+    /// feature level, only announcements pass, because any other command could stop the nodes of an old build.
     pub(crate) fn check_formed(&self, kind: CommandKind) -> Result<(), NodeError> {
+        if self.view.load().is_below_floor() && !matches!(kind, CommandKind::UpdateNode | CommandKind::DescribeNode) {
+            return Err(NodeError::unavailable("the cluster is still rising from the feature level of an old release"));
+        }
         let admits_data = matches!(
             kind,
             CommandKind::CreateStream

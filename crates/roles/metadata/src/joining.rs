@@ -1,8 +1,6 @@
 //! Registers joining nodes (D14) and records address changes.
 
-use anabranch_catalog::{
-    CommandKind, NodeRoles, RegisterNode, RegisterNodeWithRoles, ShardMap, UPGRADE_ADVICE, UpdateNode,
-};
+use anabranch_catalog::{NodeRoles, RegisterNode, RegisterNodeWithRoles, ShardMap, UpdateNode};
 use anabranch_cluster::{JoinNode, JoinReply, JoinRequest, MetadataNode, NodeError, ViewWatch, Welcome, propose};
 use anabranch_runtime::Env;
 use anabranch_types::{ClusterId, GroupId, NodeId};
@@ -71,14 +69,10 @@ impl JoinNode for Joining {
 impl Joining {
     /// Adds a node to the catalog. Returns its id, or the reason why it is rejected.
     async fn register(&self, command: RegisterNode, roles: NodeRoles) -> Result<Result<NodeId, String>, NodeError> {
-        let level = self.view.load().feature_level;
-        let needed = CommandKind::RegisterNodeWithRoles.level();
         let registered = if roles == NodeRoles::ALL {
             propose(&*self.metadata, &command).await?
-        } else if level >= needed {
-            propose(&*self.metadata, &RegisterNodeWithRoles { node: command.clone(), roles }).await?
         } else {
-            return Ok(Err(format!("separate roles need feature level {needed}, not {level}: {UPGRADE_ADVICE}")));
+            propose(&*self.metadata, &RegisterNodeWithRoles { node: command.clone(), roles }).await?
         };
 
         Ok(match registered {

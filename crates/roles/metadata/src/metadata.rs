@@ -201,10 +201,6 @@ impl MetadataNode for MetadataService {
         Box::pin(create_stream::create_stream(self, request, account, name, shards))
     }
 
-    fn delete_stream(&self, account: AccountId, name: StreamName) -> BoxFuture<'_, Result<bool, NodeError>> {
-        Box::pin(delete_stream::delete_stream(self, account, name))
-    }
-
     fn propose(&self, command: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
         Box::pin(async move {
             let metadata = &self.metadata;

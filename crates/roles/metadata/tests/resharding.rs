@@ -101,7 +101,7 @@ async fn a_retention_becomes_shorter_and_a_stream_is_deleted_while_the_log_is_fu
     let (retention, direction) = (24 * HOUR, RetentionDirection::Decrease);
     world.apply(SetRetention { uid, retention, direction, request: RequestId(2) }).await;
     world.until(uid, |map| is_active(map) && map.stream.retention == retention).await;
-    assert!(world.service.delete_stream(AccountId::DEFAULT, named("orders")).await.unwrap());
+    world.delete("orders").await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -230,7 +230,7 @@ async fn a_retention_and_a_deletion_reach_the_groups_of_aborted_children() {
     world.until(uid, |map| map.stream.retention == retention).await;
     let seen = world.retained();
     assert!(seen.is_superset(&children) && seen.is_superset(&used), "{seen:?}");
-    assert!(world.service.delete_stream(AccountId::DEFAULT, named("orders")).await.unwrap());
+    world.delete("orders").await;
     let seen = world.dropped();
     assert!(seen.is_superset(&children) && seen.is_superset(&used), "{seen:?}");
 }
@@ -321,7 +321,7 @@ async fn delete_during_creation(world: &World) {
     world.silence(first, &[Call::Create]);
     world.wait_for_call(Call::Create).await;
     assert_eq!(world.stream(first).stream.name, named("orders"));
-    assert!(world.service.delete_stream(AccountId::DEFAULT, named("orders")).await.unwrap());
+    world.delete("orders").await;
     world.unsilence(first);
 }
 
@@ -439,7 +439,7 @@ async fn a_deletion_frees_the_name_without_a_group_and_reaches_it_when_it_return
     // An empty group with one replica would be discarded.
     world.create("kept", 16).await;
     world.stop_groups(&[GroupId(1)]);
-    assert!(world.service.delete_stream(AccountId::DEFAULT, named("orders")).await.unwrap());
+    world.delete("orders").await;
     assert_eq!(world.dropped(), BTreeSet::from([2, 3, 4].map(GroupId)));
     assert_ne!(world.create("orders", 16).await, old);
     world.stop_groups(&[]);
@@ -472,7 +472,7 @@ async fn a_deletion_does_not_wait_for_a_group_split_and_later_reaches_the_new_gr
     let dir = tempfile::tempdir().unwrap();
     let world = World::start(dir.path()).await;
     let (_, child) = begin_group_split(&world).await;
-    assert!(world.service.delete_stream(AccountId::DEFAULT, named("orders")).await.unwrap());
+    world.delete("orders").await;
     world.finish_group_splits();
     world.env.sleep(20 * SECOND).await;
     assert!(world.dropped().contains(&child));

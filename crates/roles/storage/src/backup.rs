@@ -9,7 +9,6 @@ use crate::error::corrupt;
 use crate::hosted_group::HostedGroup;
 use crate::local_replica::LocalReplica;
 use crate::tier::{Lookup, references};
-use anabranch_catalog::COMPRESSION_LEVEL;
 use anabranch_cluster::{BackupCall, ChunkPage, NodeError, ReadablePage, ShardKey, pack, unpack};
 use anabranch_runtime::blocking;
 use anabranch_shard::{ImportChunks, Outcome, PauseExpiry, PrepareImport, Rejection, ResumeExpiry, StoredChunk};
@@ -136,10 +135,8 @@ async fn import(replica: &LocalReplica, stream: StreamUid, shard: ShardId, list:
     chunks.retain(|chunk| Some(chunk.last()) > newest);
 
     if !chunks.is_empty() {
-        if replica.has_level(COMPRESSION_LEVEL) {
-            let compress = move || chunks.into_iter().map(StoredChunk::compress).collect::<Result<_, _>>();
-            chunks = blocking(compress).await.map_err(corrupt)?.map_err(corrupt)?;
-        }
+        let compress = move || chunks.into_iter().map(StoredChunk::compress).collect::<Result<_, _>>();
+        let chunks = blocking(compress).await.map_err(corrupt)?.map_err(corrupt)?;
         propose(replica, ImportChunks { stream, shard, now: replica.env().now(), chunks }.encode()).await?;
     }
     Ok(pack(&newest, &[]))

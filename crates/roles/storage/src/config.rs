@@ -56,6 +56,8 @@ pub struct StorageOptions {
     pub flush_check_interval: Duration,
     /// How often a leader checks for expired records (D5: at most 10 s), and a replica for space to free.
     pub tick_every: Duration,
+    /// Delays the switch to extents, so that a test gets buckets like those of the first release.
+    pub index_after: Duration,
     /// The background scrub. `None` disables it.
     pub scrub: Option<ScrubOptions>,
     /// Bucket sizes and deduplication window of new groups.
@@ -115,6 +117,7 @@ impl Default for StorageOptions {
             flush_every: Duration::from_secs(60),
             flush_check_interval: Duration::from_millis(250),
             tick_every: Duration::from_secs(10),
+            index_after: Duration::ZERO,
             scrub: None,
             policy: Policy::default(),
             receipts: ReceiptLimits::default(),

@@ -15,7 +15,6 @@ pub(crate) use state::CoordinationState;
 
 use crate::error::unknown;
 use crate::hosted_group::HostedGroup;
-use anabranch_catalog::TABLE_WORK_LEVEL;
 use anabranch_cluster::{NodeError, ViewWatch};
 use anabranch_coordination::{Command, Executed, Query, Reply, Request, decode, encode};
 use anabranch_runtime::OnFailure;
@@ -44,12 +43,11 @@ pub(crate) struct Coordination {
     filtered_reads: Turns,
     /// Separate, so that the scan of a large lease table never waits for a slow filter.
     plain_reads: Turns,
-    view: ViewWatch,
 }
 
 /// Lets `host` serve as the coordination group until the replica stops.
 pub(crate) fn start(host: &Arc<HostedGroup>, view: ViewWatch) {
-    let (batcher, proposals) = Batcher::new(Arc::clone(host), view.clone());
+    let (batcher, proposals) = Batcher::new(Arc::clone(host));
     host.start_coordination(Coordination {
         batcher,
         renewals: Renewals::default(),
@@ -58,7 +56,6 @@ pub(crate) fn start(host: &Arc<HostedGroup>, view: ViewWatch) {
         writes: Turns::default(),
         filtered_reads: Turns::default(),
         plain_reads: Turns::default(),
-        view: view.clone(),
     });
 
     let host = Arc::clone(host);
@@ -113,20 +110,6 @@ pub(crate) async fn execute(host: &HostedGroup, request: Bytes) -> Result<Bytes,
 async fn execute_in_turn(host: &HostedGroup, table: &str, request: Bytes) -> Result<Executed, NodeError> {
     let coordination = host.coordination()?;
     let turn = coordination.writes.take(table).await?;
-    // Below this level, replicas apply an entry whatever it costs.
-    let checks_work = coordination.view.load().feature_level < TABLE_WORK_LEVEL;
-
-    let shared = host.shared();
-    let encoded = request.clone();
-    let check = move || {
-        let state = shared.coordination.read();
-        decode(&encoded).map(|request: Request| checks_work.then(|| state.reject_expensive(&request)).flatten())
-    };
-    let (rejection, turn) = holding(turn, check).await?;
-    if let Some(rejection) = rejection.map_err(malformed)? {
-        return Ok(rejection);
-    }
-
     let executed = coordination.batcher.submit(request, Some(turn)).await?;
     Ok(executed.expect("a request with a turn is always proposed"))
 }

@@ -14,18 +14,15 @@
 
 pub(crate) mod calls;
 mod measure;
-pub(crate) mod proven;
 pub(crate) mod stopwatch;
 
 use crate::local_replica::LocalReplica;
 use crate::maintenance::is_misdated;
 use crate::queues::expiry::Undelivered;
-use anabranch_catalog::RUNNING_TIME_LEVEL;
-use anabranch_cluster::{ExpiryCall, ExpiryReply, NodeError, Router};
-use anabranch_runtime::JUMP_TOLERATED;
+use anabranch_cluster::{ExpiryCall, ExpiryReply, NodeError, Router, WallTimes};
+use anabranch_runtime::{GAP_TOLERATED, JUMP_TOLERATED};
 use anabranch_shard::{GroupState, Outcome, RunningTick, Stream};
 use anabranch_types::{Monotonic, Timestamp};
-use bytes::Bytes;
 use futures::future::join_all;
 use measure::{OtherLap, Readings, measure};
 use std::time::Duration;
@@ -44,10 +41,6 @@ const COUNT_TIME: Duration = Duration::from_secs(10);
 const HURRIED_COUNT_TIME: Duration = Duration::from_secs(1);
 /// How long another replica may take to report its running time.
 const QUERY_TIMEOUT: Duration = Duration::from_millis(500);
-
-pub(crate) fn counts_running_time(replica: &LocalReplica) -> bool {
-    replica.has_level(RUNNING_TIME_LEVEL) || replica.shared().state.read().ticks() > 0
-}
 
 pub(crate) async fn tick_if_due(replica: &LocalReplica) -> Result<(), NodeError> {
     let log_full_for = replica.stopwatch().log_full_for(replica.group().check_space().is_err(), replica.monotonic());
@@ -80,17 +73,12 @@ fn pause_on_full_disk(log_full_for: Duration) -> Duration {
 
 /// Ticks at once if this node's clock has jumped, so that the gap is in the log before the caller's entry.
 pub(crate) async fn catch_up(replica: &LocalReplica) -> Result<(), NodeError> {
-    if !counts_running_time(replica) || is_in_step(replica) { Ok(()) } else { tick(replica, HURRIED_COUNT_TIME).await }
+    if is_in_step(replica) { Ok(()) } else { tick(replica, HURRIED_COUNT_TIME).await }
 }
 
 /// Does nothing while expiry is paused. The next tick counts that time.
 pub(crate) async fn tick(replica: &LocalReplica, count_time: Duration) -> Result<(), NodeError> {
     let Some(router) = replica.router().filter(|router| !router.pauses_expiry()) else { return Ok(()) };
-    if !counts_running_time(replica) {
-        let agreed = router.agreed_time(replica.id()).await.and_then(|agreed| agreed.proven).ok_or_else(no_majority)?;
-        return proven::log(replica, agreed.min(replica.env().now()), count_time).await;
-    }
-
     let _turn = replica.stopwatch().turn.lock().await;
     let (tick, measured) = next_tick(replica, &router).await?;
     log(replica, &tick, measured, count_time).await
@@ -122,7 +110,13 @@ pub(crate) async fn wait_times(replica: &LocalReplica, wait: Duration, tolerated
 
 /// How long the oldest records of `stream` can outlive its retention.
 pub(crate) fn delay(replica: &LocalReplica, state: &GroupState, stream: &Stream) -> Duration {
-    if state.ticks() > 0 { state.expiry_delay(stream) } else { proven::delay(replica, state, stream) }
+    if state.ticks() > 0 {
+        return state.expiry_delay(stream);
+    }
+    // Until the group's first tick, this node's gaps give an estimate.
+    let WallTimes { stamped, delay, .. } = WallTimes::of(replica.env());
+    let unproven = Duration::from_millis(stamped.millis_since(state.trim_clock().max(stream.created)));
+    Some(delay.deletion.min(unproven)).filter(|delay| *delay > GAP_TOLERATED).unwrap_or_default()
 }
 
 fn lap(replica: &LocalReplica, state: &GroupState) -> Lap {
@@ -184,7 +178,8 @@ async fn other_laps(replica: &LocalReplica, router: &Router, ticks: u64) -> Vec<
     join_all(Vec::from_iter(queries)).await.into_iter().flatten().collect()
 }
 
-/// Proposes `tick`, and starts the next lap at the moment up to which the tick has `measured`.
+/// Proposes `tick`, and starts the next lap at the moment up to which the tick has `measured`. Reports the records that
+/// expire before a queue has delivered them.
 async fn log(
     replica: &LocalReplica,
     tick: &RunningTick,
@@ -192,22 +187,11 @@ async fn log(
     count_time: Duration,
 ) -> Result<(), NodeError> {
     let horizons = tick.horizons(&replica.shared().state.read());
-    propose(replica, tick.encode(), horizons, count_time).await?;
-    replica.stopwatch().backdate(tick.after + 1, measured);
-    Ok(())
-}
-
-/// Proposes a tick, and reports the records that expire before a queue has delivered them.
-async fn propose(
-    replica: &LocalReplica,
-    tick: Bytes,
-    horizons: impl Fn(&Stream) -> Timestamp + Sync,
-    count_time: Duration,
-) -> Result<(), NodeError> {
     let undelivered = Undelivered::count(replica.for_queues(), horizons, count_time).await;
-    let Outcome::Ticked { dropped_buckets, .. } = replica.propose(tick).await? else {
+    let Outcome::Ticked { dropped_buckets, .. } = replica.propose(tick.encode()).await? else {
         return Err(NodeError::Unknown { reason: "the group has rejected an outdated tick".to_owned() });
     };
+    replica.stopwatch().backdate(tick.after + 1, measured);
     undelivered.report(replica.for_queues());
     if dropped_buckets > 0 {
         tracing::info!(group = %replica.id(), dropped_buckets, "expired buckets dropped");

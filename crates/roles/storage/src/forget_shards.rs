@@ -4,7 +4,7 @@
 //! the removal.
 
 use crate::hosted_group::HostedGroup;
-use anabranch_catalog::{FORGET_SHARDS_LEVEL, ShardMap, TierFolder};
+use anabranch_catalog::{ShardMap, TierFolder};
 use anabranch_cluster::NodeError;
 use anabranch_queue::Queues;
 use anabranch_shard::{ForgetShards, GroupState, Outcome, ShardSet};
@@ -25,7 +25,7 @@ pub(crate) async fn forget_shards(host: &HostedGroup) -> Result<(), NodeError> {
 
 fn due_command(host: &HostedGroup) -> Option<ForgetShards> {
     let view = host.view()?.load();
-    if !host.is_leader() || view.feature_level < FORGET_SHARDS_LEVEL || view.map.split_of(host.id()).is_some() {
+    if !host.is_leader() || view.map.split_of(host.id()).is_some() {
         return None;
     }
     let shared = host.shared();

@@ -117,11 +117,6 @@ impl LocalReplica {
         self.options.view.as_ref()
     }
 
-    /// Whether the cluster has reached the feature `level`.
-    pub(crate) fn has_level(&self, level: u16) -> bool {
-        self.view().is_some_and(|view| view.load().feature_level >= level)
-    }
-
     pub(crate) fn monotonic(&self) -> Monotonic {
         self.env.clock.monotonic()
     }

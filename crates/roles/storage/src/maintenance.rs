@@ -13,8 +13,7 @@ use crate::expiry;
 use crate::hosted_group::HostedGroup;
 use crate::local_replica::LocalReplica;
 use crate::metrics;
-use anabranch_catalog::FUTURE_RECORDS_LEVEL;
-use anabranch_cluster::{NodeError, Router};
+use anabranch_cluster::NodeError;
 use anabranch_runtime::{GAP_TOLERATED, JUMP_TOLERATED};
 use anabranch_shard::BucketId;
 use anabranch_types::Timestamp;
@@ -140,10 +139,9 @@ async fn hand_over_after_failed_checkpoint(host: &HostedGroup) {
 }
 
 /// Logs trims, and expires due records and shards, until the node stops.
-pub(crate) async fn tick(host: Arc<HostedGroup>, router: Router) {
+pub(crate) async fn tick(host: Arc<HostedGroup>) {
     // Take the baseline for clock jump detection now, not at the first tick.
     host.env().now();
-    let mut proven = None;
     let mut failures = 0u32;
     let mut pause = FIRST_TICK_AFTER;
     loop {
@@ -157,11 +155,7 @@ pub(crate) async fn tick(host: Arc<HostedGroup>, router: Router) {
             tracing::warn!(group = %host.id(), %error, "failed to apply a trim; will retry");
         }
 
-        let ticked = if expiry::counts_running_time(&host) {
-            host.env().tasks.until_stopped(expiry::tick_if_due(&host)).await.unwrap_or(Ok(()))
-        } else {
-            expiry::proven::tick_if_due(&host, &router, &mut proven).await
-        };
+        let ticked = host.env().tasks.until_stopped(expiry::tick_if_due(&host)).await.unwrap_or(Ok(()));
         failures = if ticked.is_ok() { 0 } else { failures.saturating_add(1) };
         match ticked {
             Ok(()) => tracing::debug!(group = %host.id(), leads = host.is_leader(), "retention checked"),
@@ -175,9 +169,9 @@ pub(crate) async fn tick(host: Arc<HostedGroup>, router: Router) {
     }
 }
 
-/// Whether a clock that was ahead has stamped `time`, and the cluster knows the commands that limit the harm.
+/// Whether a clock that was ahead has stamped `time`.
 pub(crate) fn is_misdated(host: &LocalReplica, time: Timestamp, now: Timestamp) -> bool {
     // A node that does not follow its clock is more likely to be behind itself.
     let follows_clock = || (now.minus(JUMP_TOLERATED)..now.plus(JUMP_TOLERATED)).contains(&host.env().clock.wall());
-    time > now.plus(GAP_TOLERATED) && follows_clock() && host.has_level(FUTURE_RECORDS_LEVEL)
+    time > now.plus(GAP_TOLERATED) && follows_clock()
 }

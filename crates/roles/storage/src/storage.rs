@@ -86,9 +86,9 @@ impl Storage {
         let store = Arc::clone(&parts.store);
         let has_other_members = parts.initial_members.is_empty();
 
-        let shared_router = Arc::new(router);
+        let router = Arc::new(router);
         let options = self.options.clone();
-        let started = HostedGroup::start(parts, Arc::downgrade(&shared_router), env, options, &self.group_options);
+        let started = HostedGroup::start(parts, Arc::downgrade(&router), env, options, &self.group_options);
         let host = match started.await {
             Ok(host) => Arc::new(host),
             Err(error) if stopped::is_corrupt(&log, &*store) => {
@@ -100,7 +100,7 @@ impl Storage {
             Err(error) => return Err(error),
         };
 
-        self.serve(&host, log, shared_router);
+        self.serve(&host, log, router);
         Ok(host)
     }
 
@@ -119,11 +119,10 @@ impl Storage {
         host
     }
 
-    fn serve(&self, host: &Arc<HostedGroup>, log: GroupLog, shared_router: Arc<Router>) {
+    fn serve(&self, host: &Arc<HostedGroup>, log: GroupLog, router: Arc<Router>) {
         let env = host.env();
-        let router = Router::clone(&shared_router);
         env.tasks.spawn("flush", OnFailure::ShutDown, maintenance::upkeep(Arc::clone(host)));
-        env.tasks.spawn("tick", OnFailure::ShutDown, maintenance::tick(Arc::clone(host), router));
+        env.tasks.spawn("tick", OnFailure::ShutDown, maintenance::tick(Arc::clone(host)));
         env.tasks.spawn_until_stopped("indexing", OnFailure::ShutDown, maintenance::indexing::run(host.replica()));
         env.tasks.spawn("reclaim", OnFailure::ShutDown, maintenance::reclaim::run(Arc::clone(host)));
         env.tasks.spawn("tier", OnFailure::ShutDown, crate::tier::run(host.replica()));
@@ -133,7 +132,7 @@ impl Storage {
         let groups = Arc::clone(&self.groups);
         let stopped = Arc::clone(&self.stopped);
         env.tasks.spawn("group", OnFailure::ShutDown, async move {
-            let _router = shared_router;
+            let _router = router;
             watch(&watched, &log, &groups, &stopped).await
         });
     }

@@ -21,7 +21,6 @@ use anabranch_admin_api::{
     UpgradeFinished,
 };
 use anabranch_catalog::{Command, Group, MoveReplica, NodeRole, Replica, ReplicaState as ReplicaPlace, SetNodeState};
-use anabranch_catalog::{SCALE_IN_LEVEL, UPGRADE_ADVICE};
 use anabranch_cluster::{
     MetadataNode, MetadataRouter, NodeError, Router, StateHash, UsageDetail, ViewWatch, collect_reports, collect_usage,
     leaders_of, propose,
@@ -117,10 +116,6 @@ impl Operations for NodeOperations {
     fn scale_in(&self, node: NodeId) -> OperationFuture<'_, ()> {
         Box::pin(async move {
             let view = self.view.load();
-            if view.feature_level < SCALE_IN_LEVEL {
-                let reason = format!("recording a scale-in needs feature level {SCALE_IN_LEVEL}: {UPGRADE_ADVICE}");
-                return Err(OperationError::Rejected(reason));
-            }
             let known = view.map.node(node).ok_or_else(|| OperationError::NotFound(format!("node {node}")))?;
             if known.state.keeps_replicas() {
                 let was_draining = known.state == anabranch_catalog::NodeState::Draining;

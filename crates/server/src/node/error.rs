@@ -9,6 +9,7 @@ use anabranch_storage::HostingError;
 use anabranch_store::StoreError;
 use anabranch_types::{DATA_LOSS_REMEDY, GroupId};
 use std::path::PathBuf;
+use std::sync::Arc;
 
 /// A node failed to start. No data was deleted.
 #[derive(Debug, thiserror::Error)]
@@ -74,8 +75,12 @@ pub enum StartError {
     /// The cluster does not know this node, or has a different node with its ID.
     #[error(transparent)]
     NotAMember(#[from] anabranch_metadata::NotAMember),
+    #[error(transparent)]
+    OlderNode(#[from] super::upgrade::OlderNode),
     #[error("a replica did not start")]
-    Hosting(#[from] HostingError),
+    Hosting(#[from] Arc<HostingError>),
+    #[error(transparent)]
+    Task(#[from] anabranch_runtime::TaskFailure),
     /// The catalog's replica stopped during startup.
     #[error("the catalog replica stopped: {reason}")]
     CatalogStopped { reason: String },

@@ -208,27 +208,25 @@ impl Frontends {
         })
     }
 
-    /// Enables the admin API, and the console's health report.
-    pub(super) fn set_operations(&self, operations: NodeOperations) {
+    /// Enables the admin API, `/status` and the console's health report.
+    pub(super) fn set_operations(&self, operations: NodeOperations, reporter: Arc<Reporter>) {
+        self.endpoints.set_status(move || reporter.status());
         let operations = Arc::new(operations);
         self.backends.health.set(Arc::clone(&operations) as _);
         self.endpoints.set_operations(operations);
     }
 
-    /// Enables `/status` and backups, and the client APIs if the node is a gateway.
+    /// Enables backups, and the client APIs if the node is a gateway.
     pub(super) fn serve_calls(
         &self,
         gateway: Gateway,
         kms: Arc<dyn Kms>,
         config: &NodeConfig,
         roles: &Roles,
-        reporter: Reporter,
+        reporter: Arc<Reporter>,
     ) {
         let env = &roles.env;
         let channel_metrics = super::delivery::start(config, &gateway, &reporter, roles);
-        let reporter = Arc::new(reporter);
-        let status = Arc::clone(&reporter);
-        self.endpoints.set_status(move || status.status());
 
         let shard_metrics = gateway.shard_metrics();
         let lag_metrics = gateway.lag_metrics();

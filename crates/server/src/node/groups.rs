@@ -5,11 +5,11 @@ use super::log_witness::{LogWitness, with_remedy};
 use super::memory::MemoryShares;
 use crate::config::NodeConfig;
 use crate::data_dir::{DataDir, Identity};
-use anabranch_catalog::{Group as GroupRow, Replica, ShardMap, ZSTANDARD_BLOCKS_LEVEL};
-use anabranch_cluster::{ViewWatch, Writable};
+use anabranch_catalog::{Group as GroupRow, Replica, ShardMap};
+use anabranch_cluster::Writable;
 use anabranch_consensus::{Group, GroupOptions, ReservedSpace, SnapshotOptions, Snapshots, Transport};
 use anabranch_metadata::{CatalogMachine, MetadataError};
-use anabranch_runtime::{Env, OnFailure};
+use anabranch_runtime::Env;
 use anabranch_storage::{FilesError, HostParts, ReplicaFiles, ScrubOptions, initial_members};
 use anabranch_store::{RocksProvider, SharedOptions, SharedResources, StateDirs, Store, StoreOptions, StoreProvider};
 use anabranch_types::GroupId;
@@ -98,15 +98,6 @@ impl Stores {
             snapshots: Some(Snapshots::new(snapshots, env.clone())),
             ..self.group_options.clone()
         };
-    }
-
-    /// Allows Zstandard once the cluster's level rules out both a rollback and a snapshot for an older build.
-    pub(super) fn follow_level(&self, view: ViewWatch, env: &Env) {
-        let shared = Arc::clone(&self.shared);
-        env.tasks.spawn_until_stopped("store_codec", OnFailure::ShutDown, async move {
-            view.wait(|view| view.feature_level >= ZSTANDARD_BLOCKS_LEVEL).await;
-            shared.allow_zstandard();
-        });
     }
 
     pub(super) fn flush_after_bytes(&self) -> u64 {

@@ -7,7 +7,7 @@ use crate::config::NodeConfig;
 use crate::data_dir::DataDir;
 use crate::health::Health;
 use anabranch_backup::REMOVED_FILE;
-use anabranch_catalog::{NodeState, SCALE_IN_LEVEL};
+use anabranch_catalog::NodeState;
 use anabranch_cluster::{MetadataNode, MetadataRouter, PeerLinks, RejectedField, Rejection, ViewWatch};
 use anabranch_runtime::{Env, OnFailure, TaskGroup, blocking, durable};
 use anabranch_types::NodeId;
@@ -88,8 +88,8 @@ async fn exit_on_request(node: NodeId, view: ViewWatch, health: Health) -> Resul
         let view = view.load();
         let restarts = match view.map.node(node).map(|own| own.state) {
             Some(NodeState::ScalingIn { .. }) => true,
-            // From that level on, this is an operator's decommission.
-            Some(NodeState::Decommissioning) => view.feature_level < SCALE_IN_LEVEL,
+            // An operator's decommission is final.
+            Some(NodeState::Decommissioning) => false,
             _ => health.is_removed(),
         };
         if restarts {

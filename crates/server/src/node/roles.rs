@@ -17,8 +17,13 @@ use anabranch_gateway::{AuthorizedGateway, Gateway};
 use anabranch_kms::Kms;
 use anabranch_metadata::{Joining, Metadata, MetadataService, announce_label, announce_limits};
 use anabranch_runtime::{Env, OnFailure};
-use anabranch_storage::{Hosting, Storage};
+use anabranch_storage::{Hosting, HostingError, Storage};
+use futures::future::{BoxFuture, FutureExt, Shared, TryFutureExt};
 use std::sync::Arc;
+
+/// The start of the data groups' replicas. Below the floor of the feature level, only a recovery awaits it, so that an
+/// older build can still open them.
+pub(super) type ReplicaStart = Shared<BoxFuture<'static, Result<(), Arc<HostingError>>>>;
 
 /// This node's roles, and the routers that reach data groups and the catalog, whichever node leads them.
 #[derive(Clone)]
@@ -79,13 +84,25 @@ impl Roles {
         Roles { identity, view, net, storage, own_metadata: metadata, service, router, metadata: leaders, env }
     }
 
-    /// Records this node's addresses, zone, roles, name and limits in the catalog. A sole member waits for the update.
-    /// In a larger cluster it may need a majority, so it runs in the background.
+    /// Records this node's addresses, level and zone in the catalog. A sole member waits for the update. In a larger
+    /// cluster it may need a majority, so it runs in the background.
     pub async fn announce(&self, config: &NodeConfig, upgrade: &Arc<Upgrade>) -> Result<(), StartError> {
+        let zone = machine::zone_at(self.view.load().feature_level, config)?;
+        let announcing = Arc::clone(upgrade).announce(zone, self.net.served.upgrade.clone());
+        if self.own_metadata.group().is_alone().await {
+            announcing.await?;
+        } else {
+            self.env.tasks.spawn_until_stopped("announce", OnFailure::ShutDown, announcing);
+        }
+        Ok(())
+    }
+
+    /// Records this node's roles, name, machine and limits in the catalog.
+    pub async fn describe(&self, config: &NodeConfig) -> Result<(), StartError> {
         let env = &self.env;
         let Identity { node, incarnation, .. } = self.identity;
         let label = LabelNode { node, incarnation, roles: config.roles, name: config.name.clone() };
-        let labelling = announce_label(self.metadata.clone(), label, self.view.clone(), env.clone());
+        let labelling = announce_label(self.metadata.clone(), label, env.clone());
         env.tasks.spawn_until_stopped("announce-label", OnFailure::ShutDown, labelling);
 
         let zone = machine::zone_at(FEATURE_LEVEL, config)?;
@@ -95,20 +112,12 @@ impl Roles {
             env.tasks.spawn_until_stopped("announce-machine", OnFailure::ShutDown, keeping);
         }
 
-        let zone = machine::zone_at(self.view.load().feature_level, config)?;
-        let announcing = Arc::clone(upgrade).announce(zone, self.net.served.upgrade.clone());
-        let is_alone = self.own_metadata.group().is_alone().await;
-        if is_alone {
-            announcing.await?;
-        } else {
-            env.tasks.spawn_until_stopped("announce", OnFailure::ShutDown, announcing);
-        }
-
         let limits = match config.limits {
             ShardLimits::Aws => NodeLimits::Enforced,
             ShardLimits::Off => NodeLimits::Off,
         };
         let limits = SetNodeLimits { node, incarnation, limits };
+        let is_alone = self.own_metadata.group().is_alone().await;
         announce_limits(self.metadata.clone(), limits, self.view.clone(), is_alone, env).await;
         Ok(())
     }
@@ -169,8 +178,12 @@ impl Roles {
         }
     }
 
-    /// Starts the replicas that the catalog places here, now and later.
-    pub async fn host(&self, files: NodeFiles) -> Result<(), StartError> {
+    /// Starts the replicas that the catalog places here, now and later. Nothing happens until the result is awaited.
+    pub fn host(&self, files: NodeFiles) -> ReplicaStart {
+        self.clone().start_replicas(files).map_err(Arc::new).boxed().shared()
+    }
+
+    async fn start_replicas(self, files: NodeFiles) -> Result<(), HostingError> {
         let log = files.log.clone();
         let data_dir = files.stores.data_dir.clone();
         let hosting = Hosting {

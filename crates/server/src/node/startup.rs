@@ -12,7 +12,7 @@ use crate::config::{CallLimits, NodeConfig, ShardLimits};
 use crate::data_dir::DataDir;
 use crate::listeners::Bound;
 use anabranch_backup::RestoredMark;
-use anabranch_catalog::PlacementOptions;
+use anabranch_catalog::{LEVEL_MIN, PlacementOptions};
 use anabranch_cluster::ViewWatch;
 use anabranch_gateway::{Gateway, GatewayOptions, MergeOptions};
 use anabranch_kms::Kms;
@@ -20,6 +20,8 @@ use anabranch_metadata::{CatalogMachine, FirstNode, ListedPeers, Metadata};
 use anabranch_metric_store::MetricStore;
 use anabranch_storage::{Storage, StorageOptions, Tier};
 use anabranch_walog::Walog;
+use futures::future::maybe_done;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -51,7 +53,6 @@ impl Startup<'_> {
         let wait = Wait::open(config, directory).await;
         let mut files = self.open_files().await?;
         let catalog = groups::open_catalog(&files.stores, &files.log, config.feature_level).await?;
-        files.stores.follow_level(catalog.view(), &work);
         let catalog_store = self.node.catalog_store.insert(catalog.store()).clone();
         self.node.frontends.limit_connections(config, identity.node, catalog.view());
         self.node.frontends.follow_level(catalog.view());
@@ -82,7 +83,17 @@ impl Startup<'_> {
         let upgrade = Upgrade::new(config, bound, wait, &roles, self.node.frontends.implicit_operators())?;
         roles.announce(config, &upgrade).await?;
         let log = files.log.clone();
-        roles.host(files).await?;
+        let replicas = roles.host(files);
+        let recovery = RecoveryParts::new(&roles, catalog_store, mark, replicas.clone(), config.feature_level);
+        let mut admin = pin!(maybe_done(self.serve_admin(&roles, Arc::clone(&upgrade), recovery, metrics, &log)));
+        if roles.view.load().is_below_floor() {
+            // Without a majority, only `group recover` gets the cluster there.
+            (&mut admin).await;
+            self.reach_floor(&upgrade).await?;
+        }
+
+        roles.describe(config).await?;
+        replicas.await?;
         roles.own_metadata.start_controllers(&roles.service).await;
 
         streams::wait_for_own_account(config.account, &roles.view, &self.node.health).await;
@@ -94,12 +105,26 @@ impl Startup<'_> {
             None => streams::create_configured(config, &roles.metadata, &roles.view, &work).await?,
         }
 
-        let recovery = RecoveryParts::new(&roles, catalog_store, mark, config.feature_level);
-        let kms = roles.net.options.kms.get_or_init(|| keys::open(config, directory, &roles.view.load(), &roles.env));
-        let gateway = self.gateway(&roles, kms, metrics);
-        let reporter = self.watch_cluster(&roles, upgrade, recovery, gateway.clone(), &log).await;
-        self.node.frontends.serve_calls(gateway, Arc::clone(kms), config, &roles, reporter);
+        (&mut admin).await;
+        let (gateway, kms, reporter) = admin.take_output().expect("it was awaited");
+        self.node.frontends.serve_calls(gateway, kms, config, &roles, reporter);
         membership_watch::check_secret_at_start(&roles.net, &roles.metadata, &self.node.health).await;
+        Ok(())
+    }
+
+    async fn reach_floor(&self, upgrade: &Upgrade) -> Result<(), StartError> {
+        let Node { health, env, .. } = &*self.node;
+        let reason = format!(
+            "the cluster rises to feature level {LEVEL_MIN} once a majority of its nodes runs this build. If that majority \
+             is lost or restored, run `anabranch group recover`"
+        );
+        tracing::info!("{reason}");
+        health.unready("upgrade", reason);
+        tokio::select! {
+            reached = upgrade.reach_floor() => reached?,
+            failure = env.tasks.failure() => return Err(failure.into()),
+        }
+        health.ready("upgrade");
         Ok(())
     }
 
@@ -213,17 +238,20 @@ impl Startup<'_> {
         Arc::clone(self.node.storage.insert(Arc::new(storage)))
     }
 
-    /// Starts to watch the other nodes and this one, and enables the admin API.
-    async fn watch_cluster(
+    /// Starts to watch the other nodes and this one, and enables the admin API and `/status`.
+    async fn serve_admin(
         &self,
         roles: &Roles,
         upgrade: Arc<Upgrade>,
         recovery: RecoveryParts,
-        gateway: Gateway,
+        metrics: Arc<MetricStore>,
         log: &Walog,
-    ) -> Reporter {
+    ) -> (Gateway, Arc<dyn Kms>, Arc<Reporter>) {
+        let open_keys = || keys::open(self.config, self.directory, &roles.view.load(), &roles.env);
+        let kms = roles.net.options.kms.get_or_init(open_keys);
+        let gateway = self.gateway(roles, kms, metrics);
         let Node { frontends, health, .. } = &*self.node;
-        let reporter = Reporter {
+        let reporter = Arc::new(Reporter {
             identity: roles.identity,
             bound: self.bound,
             profile: node_profile(self.config, self.bound),
@@ -235,14 +263,14 @@ impl Startup<'_> {
             repairs: Arc::default(),
             upgrade,
             env: roles.env.clone(),
-        };
+        });
 
         roles.monitor(self.config, &reporter).start(&roles.env).await;
-        let operations = roles.operations(self.config, &reporter.upgrade, recovery, gateway);
+        let operations = roles.operations(self.config, &reporter.upgrade, recovery, gateway.clone());
         roles.net.served.recovery.started(Arc::new(operations.clone()));
-        frontends.set_operations(operations);
+        frontends.set_operations(operations, Arc::clone(&reporter));
         VitalsWatch::start(&reporter, log, frontends.users_file(self.config), self.node.transport.clone());
-        reporter
+        (gateway, Arc::clone(kms), reporter)
     }
 
     fn gateway(&self, roles: &Roles, kms: &Arc<dyn Kms>, metrics: Arc<MetricStore>) -> Gateway {

@@ -2,7 +2,7 @@
 
 use super::error::StartError;
 use crate::config::NodeConfig;
-use anabranch_catalog::{CHECKED_TIER_LEVEL, NodeRole, ShardMap, TIERING_LEVEL};
+use anabranch_catalog::{NodeRole, ShardMap};
 use anabranch_cluster::{TierAccess, ViewWatch};
 use anabranch_runtime::{Env, MemoryBudget};
 use anabranch_storage::{Storage, Tier, TierObjects};
@@ -33,10 +33,10 @@ pub(super) fn open(
 pub(super) async fn wait_for_default(config: &NodeConfig, node: NodeId, storage: &Storage, view: &ViewWatch) {
     let is_settled = |view: &anabranch_cluster::ClusterView| {
         let Some(own) = &config.tier else {
-            return view.feature_level < CHECKED_TIER_LEVEL || view.map.tier_without(node).is_none();
+            return view.map.tier_without(node).is_none();
         };
         let default = view.map.tier().and_then(|tier| tier.local_retention);
-        view.feature_level < TIERING_LEVEL || default == own.options.local_retention
+        default == own.options.local_retention
     };
     view.wait_within(ANNOUNCE_WAIT, is_settled).await;
     if let Some(tier) = storage.own_tier() {

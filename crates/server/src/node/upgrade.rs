@@ -4,6 +4,7 @@
 //! cluster's level, until the wait ends or an operator finishes the upgrade. Each node announces only for itself.
 
 mod builds;
+mod floor;
 mod obstacles;
 mod wait;
 
@@ -15,19 +16,18 @@ use crate::data_dir::{DataDir, Identity};
 use crate::listeners::Bound;
 use crate::operations::OperationError;
 use anabranch_admin_api::UpgradeStatus;
-use anabranch_catalog::{Node, PEER_ENCRYPTION_LEVEL, UPGRADE_ADVICE, UPGRADE_WAIT_LEVEL, UpdateNode, Zone};
+use anabranch_catalog::{Node, PEER_ENCRYPTION_LEVEL, UPGRADE_ADVICE, UpdateNode, Zone};
 use anabranch_cluster::{
     MetadataNode, MetadataRouter, NodeError, PeerLinks, Role, UpgradeCall, UpgradeNode, UpgradeReport, ViewWatch,
     propose,
 };
 use anabranch_metadata::{NotAMember, announce};
 use anabranch_runtime::{Env, OnFailure, blocking};
-use anabranch_types::NodeId;
 use builds::Builds;
+pub use floor::OlderNode;
 use futures::future::{BoxFuture, join_all};
 pub(super) use obstacles::ImplicitOperators;
 use parking_lot::Mutex;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 pub(super) use wait::Wait;
@@ -126,7 +126,7 @@ impl Upgrade {
 
     pub fn status(&self) -> Option<UpgradeStatus> {
         let builds = self.builds.lock();
-        self.is_pending().then(|| UpgradeStatus {
+        (self.is_pending() && !self.view.load().is_below_floor()).then(|| UpgradeStatus {
             feature_level: builds.target(),
             remaining_seconds: builds.remaining().as_secs(),
             older_nodes: builds.older(),
@@ -145,13 +145,7 @@ impl Upgrade {
     /// Lets every node announce its build, and returns the cluster's level. The level rises with the last
     /// announcement, so an attempt that ends before it leaves a rollback possible.
     pub async fn finish(&self) -> Result<u16, OperationError> {
-        self.finish_without(&BTreeSet::new()).await
-    }
-
-    /// Like [`Upgrade::finish`], and announces the level on behalf of the `lost` nodes.
-    pub async fn finish_without(&self, lost: &BTreeSet<NodeId>) -> Result<u16, OperationError> {
-        let mut builds = self.call_all(UpgradeCall::Report).await;
-        builds.0.retain(|node, _| !lost.contains(node));
+        let builds = self.call_all(UpgradeCall::Report).await;
         let target = builds.target();
         if self.view.load().feature_level >= target {
             return Ok(self.view.load().feature_level);
@@ -169,13 +163,6 @@ impl Upgrade {
             return Err(OperationError::Rejected(obstacles.join("; ")));
         }
 
-        let map = Arc::clone(&self.view.load().map);
-        for node in lost.iter().filter_map(|id| map.node(*id)) {
-            let Node { id: node, incarnation, addresses, .. } = node.clone();
-            let outcome =
-                propose(&self.metadata, &UpdateNode { node, incarnation, addresses, feature_level: target }).await;
-            tracing::debug!(%node, ?outcome, "announced the feature level for a lost node");
-        }
         self.call_all(UpgradeCall::Finish).await;
         if self.view.wait_within(CALL_TIMEOUT, |view| view.feature_level >= target).await.is_none() {
             let reason = "not every node has confirmed the upgrade: see `anabranch health`, and run the command again";
@@ -213,10 +200,8 @@ impl Upgrade {
             if node.id == self.update.node {
                 return self.upgrade(call).await;
             }
-            // A build without the call announces its own level at each start.
-            let feature_level = node.feature_level.min(UPGRADE_WAIT_LEVEL - 1);
-            let older = UpgradeReport { feature_level, waited: Some(Duration::ZERO), ..UpgradeReport::default() };
-            Ok(self.links.metadata(node.id).upgrade(call).await?.unwrap_or(older))
+            // A build without the call is older than any other.
+            Ok(self.links.metadata(node.id).upgrade(call).await?.unwrap_or_default())
         };
         let report = tokio::time::timeout(CALL_TIMEOUT, response).await.ok()?;
         report.inspect_err(|error| tracing::debug!(node = %node.id, ?call, %error, "an upgrade call failed")).ok()

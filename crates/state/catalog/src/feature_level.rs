@@ -4,6 +4,10 @@
 /// others.
 pub const FEATURE_LEVEL: u16 = 30;
 
+/// The lowest level at which this build serves, which is that of the last release. A cluster below it rises first. Only
+/// the rules of apply still depend on the levels up to this one.
+pub const LEVEL_MIN: u16 = 29;
+
 /// The remedy in every error about a feature above the cluster's level.
 pub const UPGRADE_ADVICE: &str = "upgrade all nodes, then run `anabranch upgrade finish`";
 
@@ -46,31 +50,18 @@ pub(crate) const ROLES_LEVEL: u16 = 10;
 pub(crate) const DELETED_STREAMS_LEVEL: u16 = 10;
 /// A stream is updating until its groups know that its encryption has started.
 pub(crate) const ENCRYPTION_FENCE_LEVEL: u16 = 10;
-/// Every gateway accepts a continuation sequence number that lies between two records.
-pub const CONTINUATION_LEVEL: u16 = 10;
 
 /// Streams can be rebalanced, and placement weighs stored bytes and traffic.
 pub(crate) const REBALANCE_LEVEL: u16 = 11;
-/// Data groups record the extents of their shards, and have one open bucket per retention class.
-pub const EXTENTS_LEVEL: u16 = 11;
 /// Corrupt replicas and those of dead nodes are replaced, and the promotion of a catalog observer can be cancelled.
 pub const REPAIR_LEVEL: u16 = 11;
 /// Backups can be created and restored.
 pub const BACKUP_LEVEL: u16 = 11;
 
-/// The work of each table command is bounded.
-pub const TABLE_WORK_LEVEL: u16 = 12;
-/// From this level, any leader of the catalog moves its votes to gain a zone.
-pub(crate) const ZONES_LEVEL: u16 = 12;
-
 /// A restore can take chosen streams into a cluster that is in use, and can be cancelled.
 pub const STREAM_RESTORE_LEVEL: u16 = 13;
-/// Data groups remember which records of each writer they accepted.
-pub const IDEMPOTENCE_LEVEL: u16 = 13;
 /// The catalog records the groups without a majority. New shards avoid them, and deletions do not wait for them.
 pub(crate) const OUTAGE_LEVEL: u16 = 13;
-/// The memory of table items, definitions and client tokens is bounded.
-pub const TABLE_MEMORY_LEVEL: u16 = 13;
 
 /// The catalog records which nodes enforce the shard limits. A stream whose limits fit in one group stays in one.
 pub(crate) const NODE_LIMITS_LEVEL: u16 = 14;
@@ -82,14 +73,7 @@ pub(crate) const STREAM_LIMITS_LEVEL: u16 = 15;
 pub const DISTRIBUTION_LEVEL: u16 = 16;
 /// Streams can have queues.
 pub const QUEUES_LEVEL: u16 = 16;
-/// Streams can have channels.
-pub const CHANNELS_LEVEL: u16 = 16;
 
-/// An upgraded node keeps announcing the cluster's level until the upgrade is finished.
-pub const UPGRADE_WAIT_LEVEL: u16 = 17;
-
-/// A record with a future date affects neither the arrival times nor the disk space of other shards.
-pub const FUTURE_RECORDS_LEVEL: u16 = 18;
 /// One command creates a stream with its tags and record size. A scaling is rejected unless all its shards fit.
 pub(crate) const WHOLE_CALLS_LEVEL: u16 = 18;
 /// A group that has lost its majority can continue from a survivor.
@@ -98,17 +82,8 @@ pub(crate) const RECOVERY_LEVEL: u16 = 18;
 /// Data groups can be split and retired, and balancing can be paused.
 pub const SPLITS_LEVEL: u16 = 19;
 
-/// Policies can have variables, `ForAllValues`, `ForAnyValue`, and conditions on request tags and consumer groups.
-pub const POLICY_LANGUAGE_LEVEL: u16 = 19;
-
 /// A stream can be capped, trimmed and protected, and can have a retention below 24 hours.
 pub const STORAGE_LIMITS_LEVEL: u16 = 20;
-
-/// From this level on, a leader refers reads to the replica in the gateway's zone.
-pub const ZONE_READS_LEVEL: u16 = 21;
-
-/// Chunks can be compressed.
-pub const COMPRESSION_LEVEL: u16 = 21;
 
 /// Streams can move their older records to object storage.
 pub const TIERING_LEVEL: u16 = 22;
@@ -137,24 +112,11 @@ pub(crate) const DISCARD_LEVEL: u16 = 26;
 /// The catalog records which decommissions belong to a scale-in.
 pub const SCALE_IN_LEVEL: u16 = 26;
 
-/// The forward and the log carry the small chunks of a put as one compressed bundle.
-pub const BUNDLES_LEVEL: u16 = 27;
-
-/// A restore can give a stream another name. Every node rejects a run that would continue it from another stream.
-pub const STREAM_COPY_LEVEL: u16 = 28;
-
 /// A stream uses one data group per node until it needs more.
 pub const GROUP_PER_NODE_LEVEL: u16 = 28;
-/// Stored blocks of records can use Zstandard, which older builds cannot read.
-pub const ZSTANDARD_BLOCKS_LEVEL: u16 = 28;
-
-/// A record expires only if its group's running time also exceeds the retention.
-pub const RUNNING_TIME_LEVEL: u16 = 28;
 
 /// A stream of up to 32 shards can start in one data group.
 pub(crate) const MEDIUM_STREAMS_LEVEL: u16 = 29;
-/// A record can be compressed before it is encrypted.
-pub const COMPRESSED_ENCRYPTION_LEVEL: u16 = 29;
 
 /// Nodes with a secret reject plaintext from each other.
 pub const PEER_ENCRYPTION_LEVEL: u16 = 30;

@@ -45,7 +45,7 @@ pub use zones::avoidable_zone_majorities;
 use crate::cluster::group::Group;
 use crate::cluster::node::NodeState;
 use crate::cluster::roles::NodeRole;
-use crate::feature_level::{PAIRS_LEVEL, SPLITS_LEVEL};
+use crate::feature_level::PAIRS_LEVEL;
 use crate::shard_map::ShardMap;
 use anabranch_types::{GroupId, Incarnation, NodeId, ReplicaId};
 use replicas::MemberCounts;
@@ -197,19 +197,9 @@ pub fn members_needed(map: &ShardMap, options: &PlacementOptions, group: &Group)
     if wanted < copies && staying >= copies && !map.is_expendable(group) { copies } else { wanted }
 }
 
-/// Whether every node has announced the level of group splits, so that the cluster has it or is about to.
-fn has_splits(map: &ShardMap) -> bool {
-    map.nodes().all(|node| node.feature_level >= SPLITS_LEVEL)
-}
-
 /// Whether two nodes keep two copies.
 pub fn has_pairs(map: &ShardMap) -> bool {
-    lowest_level(map) >= PAIRS_LEVEL
-}
-
-/// The feature level that every node has reported.
-fn lowest_level(map: &ShardMap) -> u16 {
-    map.nodes().map(|node| node.feature_level).min().unwrap_or(0)
+    map.nodes().map(|node| node.feature_level).min() >= Some(PAIRS_LEVEL)
 }
 
 /// Whether the voters that need `role` stay on `node`.

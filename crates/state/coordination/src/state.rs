@@ -74,14 +74,6 @@ impl State {
         self.requests.reply_to(id).is_some()
     }
 
-    /// The rejection of a new request that exceeds the work limit now. A leader uses it while it writes entries of
-    /// version 1, which have no limit.
-    pub fn reject_expensive(&self, request: &Request) -> Option<Executed> {
-        let Command::Table(command) = &request.command else { return None };
-        let error = self.tables.check_work(command).err().filter(|_| self.requests.reply_to(request.id).is_none())?;
-        Some(Executed { sequence: self.sequence(), reply: Some(Reply::Table(Err(error))) })
-    }
-
     fn execute(&mut self, request: Request, now: Timestamp, work: &Work, changes: &mut Vec<RowChange>) -> Executed {
         let mut reply = self.requests.reply_to(request.id);
         if reply.is_none() && self.requests.covers(request.after) {

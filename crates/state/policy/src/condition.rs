@@ -60,13 +60,6 @@ impl Condition {
         self.operands.has_variables()
     }
 
-    /// Whether release 0.2.0 rejects it.
-    pub fn is_extended(&self) -> bool {
-        self.has_variables()
-            || self.operator.quantifier.is_some()
-            || matches!(self.key, Key::RequestTag(_) | Key::TagKeys | Key::ConsumerGroup | Key::PassedToService)
-    }
-
     /// Whether an operand is a pattern that matches `text`.
     pub fn has_pattern_for(&self, text: &str) -> bool {
         self.operands.fixed.iter().any(|operand| matches!(operand, Operand::Pattern(_)) && operand.matches(text))

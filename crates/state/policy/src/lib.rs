@@ -35,7 +35,7 @@ mod tests;
 pub use decision::{Denial, decide, decide_trust, is_ever_allowed};
 pub use error::{BrokenRule, InvalidPolicy};
 pub use json::Position;
-pub use policy::{Policy, is_extended};
+pub use policy::Policy;
 pub use request::{Details, Request, Resource, Source, user_arn};
 pub use resource_rules::{CHANNEL_ACTIONS, CONSUMER_ACTIONS, QUEUE_ACTIONS, RESOURCE_POLICY_BYTES_MAX, STREAM_ACTIONS};
 pub use session::{Assumption, Session, WebIdentity, is_role_name, parse_role_arn};

@@ -152,18 +152,6 @@ impl Policy {
     }
 }
 
-/// Whether a valid policy of any kind has a feature that release 0.2.0 rejects.
-pub fn is_extended(text: &str) -> bool {
-    let is_new = |name: &String| name.contains("${") || ResourcePattern::parse(name).is_none();
-    let parsed =
-        [Kind::Identity, Kind::Resource, Kind::Trust].into_iter().find_map(|kind| document::parse(text, kind).ok());
-    parsed.unwrap_or_default().iter().any(|raw| {
-        raw.fault.is_some()
-            || raw.conditions.iter().any(Condition::is_extended)
-            || raw.resources.names.iter().any(is_new)
-    })
-}
-
 impl Statement {
     fn from_identity(raw: RawStatement) -> Result<Self, InvalidPolicy> {
         let RawStatement { effect, actions, resources, conditions, fault, .. } = raw;

@@ -257,7 +257,7 @@ mod tests {
     fn the_arguments_after_the_dashes_belong_to_the_runner_of_a_part() {
         let args = ["--full", "--", "a"].map(String::from).to_vec();
         let selected = Command::TestSelected { part: test::Part::Aws, tier: test::Tier::Fast, args };
-        assert_eq!(parse("test e2e -- --full -- a"), Ok(selected));
+        assert_eq!(parse("test aws -- --full -- a"), Ok(selected));
         assert_eq!(parse("test aws --"), parse("test aws"));
         assert!(parse("test -- a").unwrap_err().contains("name a part"));
     }

@@ -4,7 +4,6 @@
 
 use std::collections::BTreeMap;
 
-use super::codec::Codec;
 use super::held::Column;
 use super::series::FlushedEnds;
 use super::{Handle, RocksStore};
@@ -15,7 +14,6 @@ pub(super) struct OpenFamily {
     /// Valid only as long as the store.
     handle: Handle<'static>,
     pub(super) ends: FlushedEnds,
-    pub(super) codec: Codec,
 }
 
 impl OpenFamily {
@@ -27,11 +25,11 @@ impl OpenFamily {
 impl RocksStore {
     /// Lists a column family that was just opened or created.
     #[allow(unsafe_code, reason = "a handle borrows the database, and the store owns both")]
-    pub(super) fn add_family(&self, column: Column, codec: Codec) {
+    pub(super) fn add_family(&self, column: Column) {
         let handle = self.db.cf_handle(&column.name()).expect("it was just opened or created");
         // SAFETY: the handle points to RocksDB's heap. `state` is dropped before `db`, and each clone borrows the store.
         let handle = unsafe { std::mem::transmute::<Handle<'_>, Handle<'static>>(handle) };
-        self.state.lock().families.insert(column, OpenFamily { handle, ends: FlushedEnds::default(), codec });
+        self.state.lock().families.insert(column, OpenFamily { handle, ends: FlushedEnds::default() });
     }
 
     /// `None` before the first flush of a bucket, and after its removal.

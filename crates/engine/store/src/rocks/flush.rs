@@ -105,7 +105,6 @@ impl RocksStore {
 
     /// Makes the selected writes durable, atomically across column families.
     fn persist(&self, selection: &Selection, on_written: OnWritten<'_>) -> Result<(), StoreError> {
-        self.update_codecs(&selection.held);
         self.update_auto_compaction(&selection.buckets);
         if selection.covered_bytes >= self.ingest_from_bytes && !selection.held.is_empty() {
             let files = Ingestion::write(&self.db, &selection.held, self.next_page_cache(), on_written)
@@ -224,11 +223,9 @@ impl RocksStore {
 
     /// Creates an empty column family with the options of a bucket.
     pub(super) fn create_family(&self, family: FamilyNumber, _flushing: &MutexGuard<'_, ()>) -> Result<(), StoreError> {
-        let codec = self.codec.current();
-        let options = codec.applied_to(&self.bucket_options);
         // Compaction starts enabled. A flush checks the free space long before there are enough files to compact.
-        self.db.create_cf(family.name(), &options).map_err(|error| self.fail("create bucket", error))?;
-        self.add_family(Column::Bucket(family), codec);
+        self.db.create_cf(family.name(), &self.bucket_options).map_err(|error| self.fail("create bucket", error))?;
+        self.add_family(Column::Bucket(family));
         Ok(())
     }
 }

@@ -10,7 +10,6 @@ use parking_lot::Mutex;
 use rocksdb::{ColumnFamilyDescriptor, FlushOptions};
 
 use super::budget::Charge;
-use super::codec::{Codec, CodecSwitch};
 use super::files::Files;
 use super::held::Column;
 use super::inspect::{Contents, Witness, inspect};
@@ -34,11 +33,9 @@ pub(super) fn open(
     }
 
     let files = Files::in_dir(dir);
-    let codec = if options.compress { shared.codec.clone() } else { CodecSwitch::default() };
-    let found_codec = codec.current();
     // RocksDB would immediately retry a compaction that hit corruption or a full disk, and stop the store again. The
     // space that each bucket needs is known only after opening, so a flush enables its compaction.
-    let mut found_options = found_codec.applied_to(&shared.bucket(options));
+    let mut found_options = shared.bucket(options);
     found_options.set_disable_auto_compactions(true);
     let descriptors = [LEDGER_FAMILY, META_FAMILY]
         .map(|name| ColumnFamilyDescriptor::new(name, shared.metadata(options)))
@@ -53,7 +50,6 @@ pub(super) fn open(
     let store = RocksStore {
         db,
         bucket_options: shared.bucket(options),
-        codec,
         compaction_reserve_bytes: options.compaction_reserve_bytes,
         ingest_from_bytes: options.ingest_from_bytes,
         compaction_disabled: Mutex::new(families),
@@ -67,9 +63,9 @@ pub(super) fn open(
         files,
     };
 
-    columns.into_iter().for_each(|column| store.add_family(column, found_codec));
-    store.add_family(Column::Ledger, Codec::Initial);
-    store.add_family(Column::Meta, Codec::Initial);
+    columns.into_iter().for_each(|column| store.add_family(column));
+    store.add_family(Column::Ledger);
+    store.add_family(Column::Meta);
     store.measure_tables();
     Ok(store)
 }

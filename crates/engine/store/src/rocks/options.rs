@@ -9,7 +9,6 @@ use rocksdb::{
 };
 
 use super::budget::Budget;
-use super::codec::CodecSwitch;
 use super::ingest::{anabranch_headers_match_library, record_positions};
 use crate::{Family, OpenError, SharedOptions, StoreOptions};
 
@@ -42,7 +41,6 @@ const FILES_NEVER: i32 = 1 << 20;
 pub struct SharedResources {
     block_cache: Cache,
     pub(super) budget: Arc<Budget>,
-    pub(super) codec: CodecSwitch,
     base: Options,
 }
 
@@ -66,15 +64,8 @@ impl SharedResources {
             // An estimated entry charge of 0 lets the cache's table grow with its content.
             block_cache: Cache::new_hyper_clock_cache(options.block_cache_bytes, 0),
             budget: Budget::new(options.memtable_bytes_max as u64),
-            codec: CodecSwitch::default(),
             base,
         })
-    }
-
-    /// Lets all stores, including the open ones, compress their buckets' new files with Zstandard. Builds up to 0.4.0
-    /// cannot read those files.
-    pub fn allow_zstandard(&self) {
-        self.codec.allow_zstandard();
     }
 
     /// Bytes the block cache holds now.
@@ -132,6 +123,11 @@ impl SharedResources {
     /// compaction merges runs of similar size, so write amplification grows only with the logarithm of the flushes.
     pub(super) fn bucket(&self, options: &StoreOptions) -> Options {
         let mut family = self.family(options);
+        if options.compress {
+            // Higher levels take longer and store about as much. Each block names its codec, so older files keep LZ4.
+            let zstandard = family.get_options_from_string("compression=kZSTD;compression_opts={level=1}");
+            family = zstandard.expect("the settings are valid");
+        }
         let mut table = self.table(BUCKET_BLOCK_BYTES);
         // Only the top level of a partitioned index is pinned. Whole indexes of large files would outgrow the cache.
         table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);

@@ -61,7 +61,7 @@ impl RocksStore {
         rewrite.files.push(path.clone());
 
         let host_id = format!("db_host_id={REWRITTEN_FOR}{}", target.name());
-        let options = self.codec.current().applied_to(&self.bucket_options).get_options_from_string(host_id);
+        let options = self.bucket_options.clone().get_options_from_string(host_id);
         let options = options.map_err(|error| translate(OPERATION, error))?;
         let mut writer = SstFileWriter::create(&options);
         writer.open(&path).map_err(|error| translate(OPERATION, error))?;

@@ -32,10 +32,7 @@ pub fn adopt_tier<'a>(
 ) -> LocalBoxFuture<'a, Result<Adopted, BackupError>> {
     Box::pin(async move {
         loop {
-            let (states, payload) = match node.query::<Vec<(u128, Adoption)>>(Call::AdoptTier, &[]).await {
-                Err(BackupError::UnknownCall(_)) => return Ok(Adopted::default()),
-                reply => reply?,
-            };
+            let (states, payload) = node.query::<Vec<(u128, Adoption)>>(Call::AdoptTier, &[]).await?;
             let first = |wanted| states.iter().find(|(_, state)| *state == wanted).map(|(id, _)| ClusterId(*id));
             let (lines, _) = unpack::<Vec<String>>(&payload).unwrap_or_default();
 

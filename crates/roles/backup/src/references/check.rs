@@ -103,12 +103,8 @@ impl ReferenceImport<'_> {
     /// Gives the new streams their objects or the records of those, before any of their other records.
     pub async fn run(&self, restored: &mut Restored, skipped: &mut Skipped) -> Result<(), BackupError> {
         let ReferenceImport { job, manifest, options, .. } = self;
-        let is_outdated = self.tier.is_outdated.get();
-        if is_outdated {
-            job.warn("a node is older than 0.4.0, so the objects in the tier are only borrowed, and few are checked");
-        }
         let is_renamed = options.new_name.is_some();
-        let copies = is_renamed || (!options.streams.is_empty() && manifest.cluster != self.cluster && !is_outdated);
+        let copies = is_renamed || (!options.streams.is_empty() && manifest.cluster != self.cluster);
         let surviving = if copies { self.copy(skipped).await? } else { self.borrow().await? };
         restored.backup.missing.extend(surviving.missing);
         if surviving.shards.is_empty() {
@@ -116,7 +112,7 @@ impl ReferenceImport<'_> {
         }
 
         // The original of a renamed stream keeps its newer records.
-        if !is_outdated && !is_renamed {
+        if !is_renamed {
             self.warn_of_newer_objects(&surviving.shards).await;
         }
         restored.copied_from_tier = copies;

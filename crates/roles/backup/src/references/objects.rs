@@ -11,7 +11,7 @@ use anabranch_types::{ClusterId, Counter, RecordMark, ShardId, StreamUid, Timest
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use serde::de::DeserializeOwned;
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use tokio::sync::Semaphore;
@@ -36,8 +36,6 @@ pub(crate) struct TierReader<'a> {
     header_reads: Semaphore,
     /// A body has megabytes.
     body_reads: Semaphore,
-    /// Whether a node has rejected [`Call::ReadTier`].
-    pub(super) is_outdated: Cell<bool>,
 }
 
 /// What is left of one reference.
@@ -121,7 +119,6 @@ impl<'a> TierReader<'a> {
             bodies: RefCell::default(),
             header_reads: Semaphore::new(HEADERS_IN_FLIGHT),
             body_reads: Semaphore::new(SHARDS_AT_ONCE),
-            is_outdated: Cell::new(false),
         }
     }
 
@@ -145,11 +142,8 @@ impl<'a> TierReader<'a> {
             Access::Cluster(node) => node,
             Access::Store(objects) => return objects.surviving(shard, row.clone()).await.map(Some).map_err(unusable),
         };
-        match node.query::<bool>(Call::CheckTier(shard), &row.encode()).await {
-            Ok((has_tier, row)) => has_tier.then(|| TierRow::decode(&row)).transpose().map_err(unreadable),
-            Err(BackupError::UnknownCall(_)) => Ok(None),
-            Err(error) => Err(error),
-        }
+        let (has_tier, row) = node.query::<bool>(Call::CheckTier(shard), &row.encode()).await?;
+        has_tier.then(|| TierRow::decode(&row)).transpose().map_err(unreadable)
     }
 
     /// `None` if the cluster has no tier.
@@ -161,13 +155,7 @@ impl<'a> TierReader<'a> {
         now: Timestamp,
     ) -> Result<Option<Remains>, BackupError> {
         let Some(mut row) = self.surviving(shard, before).await? else { return Ok(None) };
-        let spans = match self.spans(shard, before).await {
-            Err(BackupError::UnknownCall(_)) => {
-                self.is_outdated.set(true);
-                return Ok(Some(Remains { missing: missing(&[], target, row.hidden), row, spans: Vec::new(), target }));
-            }
-            spans => spans?,
-        };
+        let spans = self.spans(shard, before).await?;
         // The binary search takes several lost objects for the end of the deleted ones.
         if let Some(oldest) = spans.first().filter(|oldest| oldest.number < row.first) {
             let mut longer = before.clone();
@@ -191,18 +179,14 @@ impl<'a> TierReader<'a> {
         Ok(Some(Remains { row, spans, missing: ranges, target }))
     }
 
-    /// The ranges of objects that have records after `last`. Version 0.4.0 lists all that follow the row.
+    /// The ranges of objects that have records after `last`.
     pub(super) async fn objects_beyond(
         &self,
         shard: ShardId,
         row: &TierRow,
         last: Counter,
     ) -> Result<Vec<String>, BackupError> {
-        let reply = match self.read(shard, row, TierRead::Beyond(last)).await {
-            Err(BackupError::UnknownCall(_)) => self.read(shard, row, TierRead::Newer).await,
-            reply => reply,
-        };
-        Ok(reply?.0)
+        Ok(self.read(shard, row, TierRead::Beyond(last)).await?.0)
     }
 
     /// Reads every header.

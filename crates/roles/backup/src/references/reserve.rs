@@ -11,11 +11,7 @@ use std::collections::BTreeSet;
 impl Job<'_> {
     /// A failure is only a warning, because the new cluster needs its first backup in any case.
     pub(crate) async fn reserve_tier(&self, node: &dyn Node, start: &Start) {
-        let cause = match self.try_to_reserve(node, start).await {
-            Ok(()) => return,
-            Err(BackupError::UnknownCall(_)) => "a node is older than version 0.5.0".to_owned(),
-            Err(error) => error.to_string(),
-        };
+        let Err(cause) = self.try_to_reserve(node, start).await else { return };
         self.warn(format!(
             "no objects of the tier were reserved: {cause}. Their owner can delete borrowed objects until they are \
              adopted. If this cluster replaces it, stop it, and run `anabranch backup adopt-tier`"

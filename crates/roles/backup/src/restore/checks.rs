@@ -99,13 +99,8 @@ impl Job<'_> {
             let mut image = Image::decode(image).map_err(unreadable)?;
             image.retain_keys(|id| keys.iter().any(|key| key.id == id));
             let name = stream.stream.name.to_string();
-            match node.query::<Option<String>>(Call::CheckKeys, &image.encode()).await {
-                Ok((reason, _)) => undecryptable.extend(reason.map(|reason| (name, reason))),
-                Err(BackupError::UnknownCall(_)) => {
-                    self.warn(format!("the node is too old to check its key file: read a record of {name} afterwards"));
-                }
-                Err(error) => return Err(error),
-            }
+            let (reason, _) = node.query::<Option<String>>(Call::CheckKeys, &image.encode()).await?;
+            undecryptable.extend(reason.map(|reason| (name, reason)));
         }
         Ok((master_keys, undecryptable))
     }
@@ -129,7 +124,6 @@ pub(super) async fn remove_empty_streams(
     let payload = pack(&(uids, names, consumed.collect::<BTreeSet<StreamUid>>()), &[]);
 
     let reason = match node.query::<Vec<String>>(Call::RemoveEmptyStreams { is_check }, &payload).await {
-        Err(BackupError::UnknownCall(_)) => "its version does not replace empty streams".to_owned(),
         Err(error) if !is_check => {
             let remedy = "One may reject all puts until you delete it, or a repeated restore replaces it";
             return failed(format!("cannot replace the empty streams: {error}. {remedy}"));

@@ -11,7 +11,7 @@ use anabranch_coordination::CHANNEL_ROWS;
 use anabranch_types::{RequestId, StreamName, StreamUid};
 
 /// Fails if `options` have a new name that cannot be used.
-pub(super) fn check(target: &Target, options: &RestoreOptions) -> Result<(), BackupError> {
+pub(super) fn check(options: &RestoreOptions) -> Result<(), BackupError> {
     let Some(name) = &options.new_name else { return Ok(()) };
     if options.streams.len() != 1 {
         return failed(format!("--as needs exactly one --stream (got {})", options.streams.len()));
@@ -19,7 +19,7 @@ pub(super) fn check(target: &Target, options: &RestoreOptions) -> Result<(), Bac
     if options.streams.contains(name.as_str()) {
         return failed(format!("--as {name} is the stream's own name: choose another, or leave --as out"));
     }
-    target.check_copy_level()
+    Ok(())
 }
 
 /// Identifies the backup and its stream, which shows whether a later run continues a copy.

@@ -1,7 +1,7 @@
 //! Deletes the streams that a deployment has declared, so that a restore can replace them.
 
 use super::{BackupService, CallFailed, rejected};
-use anabranch_catalog::{BeginDeleteStreamByUid, BeginDeleteUnchangedStream, CommandKind, StreamMap, StreamStatus};
+use anabranch_catalog::{BeginDeleteStreamByUid, BeginDeleteUnchangedStream, StreamMap, StreamStatus};
 use anabranch_cluster::{ChunkPage, pack, propose, unpack};
 use anabranch_types::{Counter, StreamUid};
 use bytes::Bytes;
@@ -39,7 +39,6 @@ impl BackupService {
         has_groups: bool,
     ) -> Result<(), CallFailed> {
         let stream = &map.stream;
-        let level = self.view.load().feature_level;
         let records = self.records_of(map).await?;
 
         let reason = if stream.status == StreamStatus::Deleting {
@@ -56,8 +55,6 @@ impl BackupService {
             "has been trimmed or resharded"
         } else if records == Records::MayHaveExpired {
             "is old enough for its records to have expired"
-        } else if level < CommandKind::BeginDeleteUnchangedStream.level() {
-            "cannot be replaced before `anabranch upgrade finish`"
         } else if stream.status == StreamStatus::Active {
             return Ok(());
         } else {

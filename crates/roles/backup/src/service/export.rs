@@ -129,7 +129,7 @@ impl BackupService {
         Ok(pack(&read, &expand(chunks)?))
     }
 
-    /// Returns `None` if the node is down, busy or of an older build. Fails if the shard has just moved, so that the
+    /// Returns `None` if the node is down or busy. Fails if the shard has just moved, so that the
     /// caller retries instead of recording a gap.
     async fn read_replica(
         &self,
@@ -152,7 +152,6 @@ fn is_blocked(call: &Call, map: &ShardMap) -> Option<bool> {
     Some(match *call {
         Call::ExportCoordination { .. } => !map.is_restoring() && map.coordination_group().is_some_and(is_down),
         Call::ExportReadable(uid, shard, _)
-        | Call::ExportChunks(uid, shard, _)
         | Call::ExportTier(uid, shard)
         | Call::ExportQueue(QueueKey { stream: uid, .. }, shard) => group_of(map, uid, shard).is_some_and(is_down),
         Call::ExportStream(uid) => served(map, uid).is_some_and(|stream| {

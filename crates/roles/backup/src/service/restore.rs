@@ -8,14 +8,12 @@ use crate::call::{Call, LatestRestore, RESTORE_ENDED, RestoreInfo};
 use crate::manifest::time_of;
 use anabranch_api::{Principal, RequestContext};
 use anabranch_catalog::{
-    AdoptStream, BeginDeleteStreamByUid, BeginRestore, BeginStreamRestore, BorrowTier, CHANNELS_LEVEL,
-    COMPRESSED_ENCRYPTION_LEVEL, CancelRestore, Command, FinishRestore, Image, Restore, RestoreError, RestoreStage,
-    RestoreStream, STREAM_RESTORE_LEVEL, Shard, ShardMap, StreamMap, StreamStatus, TokenSecret, UPGRADE_ADVICE,
+    AdoptStream, BeginDeleteStreamByUid, BeginRestore, BeginStreamRestore, BorrowTier, CancelRestore, Command,
+    FinishRestore, Image, Restore, RestoreError, RestoreStage, Shard, ShardMap, StreamMap, StreamStatus, TokenSecret,
 };
 use anabranch_cluster::{BackupCall, NewShards, pack, propose, unpack};
-use anabranch_coordination::{CHANNEL_ROWS, Command as CoordinationCommand, Reply, decode};
+use anabranch_coordination::{Command as CoordinationCommand, Reply, decode};
 use anabranch_queue::{Call as QueueCall, QueueKey};
-use anabranch_shard::StoredChunk;
 use anabranch_types::limits::RETENTION_MAX;
 use anabranch_types::{AccountId, AttachmentId, ClusterId, GroupId, Region, RequestId, ShardId, StreamName, StreamUid};
 use bytes::Bytes;
@@ -42,10 +40,7 @@ impl BackupService {
         match call {
             Call::DescribeRestore => self.describe_restore().await,
             Call::CheckKeys => self.check_keys(&self.image(payload)?).await,
-            Call::ImportChunks(uid, shard) => {
-                self.check_chunk_formats(payload).await?;
-                self.import(uid, shard, BackupCall::ImportChunks, payload).await
-            }
+            Call::ImportChunks(uid, shard) => self.import(uid, shard, BackupCall::ImportChunks, payload).await,
             Call::ImportTier(uid, shard) => self.import(uid, shard, BackupCall::ImportTier, payload).await,
             Call::CheckTier(shard) => self.check_tier(shard, payload).await,
             Call::ReadTier(shard, read) => self.call_any_leader(BackupCall::ReadTier(shard, read), payload).await,
@@ -63,9 +58,6 @@ impl BackupService {
                 self.begin_stream_restore(backup, generation, &names).await
             }
             Call::ReserveStream { retention_min } => self.reserve_stream(self.image(payload)?, retention_min).await,
-            Call::RestoreStream { stream, retention_min } => {
-                self.restore_stream(stream, self.image(payload)?, retention_min).await
-            }
             Call::ImportCoordination => self.import_coordination(payload).await,
             Call::ImportQueue(key, shard) => self.import_queue(key, shard, payload).await,
             Call::BorrowTier(uid, sources) => {
@@ -116,11 +108,6 @@ impl BackupService {
         propose(&self.metadata, &adopt).await?.map(drop).map_err(rejected)
     }
 
-    async fn restore_stream(&self, uid: StreamUid, image: Image, retention_min: Duration) -> Result<(), CallFailed> {
-        self.change_catalog(&RestoreStream { image, retention_min: retention_min.min(RETENTION_MAX) }).await?;
-        self.create_shards(uid).await
-    }
-
     async fn finish_restore(&self, backup: String) -> Result<(), CallFailed> {
         check_id(&backup)?;
         self.resume_expiry().await?;
@@ -153,7 +140,7 @@ impl BackupService {
         });
         let level = self.view.load().feature_level;
         let request = map.hidden_streams().next().map(|hidden| hidden.stream.request.0);
-        let info = RestoreInfo { restores_streams: level >= STREAM_RESTORE_LEVEL, latest };
+        let info = RestoreInfo { restores_streams: true, latest };
         Ok(pack(&info, &pack(&level, &pack(&request, &[]))))
     }
 
@@ -229,10 +216,7 @@ impl BackupService {
         let map = self.newest_map().await?;
         let restore = map.restore().filter(|restore| restore.stage == RestoreStage::Importing);
         let generation = restore.ok_or_else(|| rejected(RESTORE_ENDED))?.generation;
-        let mut rows: Vec<(Vec<u8>, Vec<u8>)> = decode(rows).map_err(rejected)?;
-        // Below this level no channel was restored, but a backup can have the rows of one that had just been deleted.
-        let has_channels = self.view.load().feature_level >= CHANNELS_LEVEL;
-        rows.retain(|(key, _)| has_channels || !key.starts_with(CHANNEL_ROWS));
+        let rows = decode(rows).map_err(rejected)?;
 
         self.coordinate(CoordinationCommand::Import { generation, map_version: map.version(), rows }).await?;
         // A cancellation may have removed the tables before these rows arrived.
@@ -321,25 +305,6 @@ impl BackupService {
         }
         try_join_all(creations).await?;
         Ok(())
-    }
-
-    /// Rejects a `list` of chunks that an older node of this cluster could not read.
-    async fn check_chunk_formats(&self, list: &Bytes) -> Result<(), CallFailed> {
-        let has_level = || self.view.load().feature_level >= COMPRESSED_ENCRYPTION_LEVEL;
-        let is_newer = |chunks: Vec<StoredChunk>| chunks.iter().any(StoredChunk::is_compressed_then_encrypted);
-        if has_level() || !StoredChunk::read_list(list).is_ok_and(is_newer) {
-            return Ok(());
-        }
-
-        // The upgrade may just have finished through another node.
-        self.newest_map().await?;
-        if has_level() {
-            return Ok(());
-        }
-        Err(rejected(format!(
-            "records that were compressed before encryption need feature level {COMPRESSED_ENCRYPTION_LEVEL}: \
-             {UPGRADE_ADVICE}"
-        )))
     }
 
     async fn import(

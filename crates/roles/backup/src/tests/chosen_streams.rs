@@ -17,7 +17,9 @@ impl crate::Node for InUse {
     fn call(&self, message: Bytes) -> LocalBoxFuture<'_, Result<Bytes, BackupError>> {
         let reply = match unpack::<Call>(&message).expect("a call") {
             (Call::During(_), inner) => return self.call(inner),
-            (Call::DescribeRestore, _) => pack(&RestoreInfo { restores_streams: true, latest: None }, &[]),
+            (Call::DescribeRestore, _) => {
+                pack(&RestoreInfo { restores_streams: true, latest: None }, &pack(&(LEVEL_MIN, None::<u128>), &[]))
+            }
             (Call::CheckStreams { .. }, _) => Bytes::new(),
             (Call::BeginStreamRestore { backup, generation, .. }, _) => {
                 return self.0.call(pack(&Call::BeginRestore { backup, generation }, &[]));
@@ -47,7 +49,6 @@ async fn a_deleted_stream_comes_from_the_newest_backup_that_has_it() {
     let target = InUse::new(1, 0);
     assert!(message(place.job().restore(&target, &chosen(&["typo"])).await).contains("has a stream named typo"));
     assert!(message(place.job().restore(&target, &chosen(&["orders", "typo"])).await).contains("has no stream typo"));
-    assert!(message(place.job().restore(&source, &chosen(&["orders"])).await).contains("needs feature level"));
     let restored = place.job().restore(&target, &chosen(&["orders"])).await.expect("a free name");
     assert_eq!((restored.backup.id, restored.backup.tables, restored.generation), (last, 0, 1));
     assert_eq!(target.0.visible(), source.visible());

@@ -67,7 +67,7 @@ impl Many {
 impl Node for Many {
     fn call(&self, message: Bytes) -> LocalBoxFuture<'_, Result<Bytes, BackupError>> {
         Box::pin(async move {
-            let (uid, is_page) = match unpack::<Call>(&message).expect("a call") {
+            let (uid, is_page) = match inner_call(&message) {
                 (Call::ExportReadable(uid, ..), _) => (uid, true),
                 (Call::ImportChunks(uid, _), chunks) => (uid, !chunks.is_empty()),
                 (Call::ExportStream(uid) | Call::ExportTier(uid, _) | Call::ImportTier(uid, _), _) => (uid, false),
@@ -94,7 +94,7 @@ struct DistantTier {
 
 impl Node for DistantTier {
     fn call(&self, message: Bytes) -> LocalBoxFuture<'_, Result<Bytes, BackupError>> {
-        let headers = match unpack::<Call>(&message).expect("a call").0 {
+        let headers = match inner_call(&message).0 {
             Call::ReadTier(_, TierRead::Headers { count, .. }) => TierRead::HEADERS_AT_ONCE.min(count.into()),
             Call::ReadTier(..) | Call::CheckTier(_) | Call::BorrowTier(..) | Call::ImportTier(..) => 0,
             _ => return self.cluster.call(message),

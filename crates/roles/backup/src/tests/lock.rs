@@ -15,7 +15,7 @@ struct Stalling<'a> {
 impl crate::Node for Stalling<'_> {
     fn call(&self, message: Bytes) -> LocalBoxFuture<'_, Result<Bytes, BackupError>> {
         Box::pin(async move {
-            if matches!(unpack(&message), Ok((Call::ExportReadable(..), _))) && !self.has_stalled.replace(true) {
+            if matches!(inner_call(&message).0, Call::ExportReadable(..)) && !self.has_stalled.replace(true) {
                 self.reached.notify_one();
                 self.released.notified().await;
             }

@@ -41,13 +41,13 @@ pub enum BackupCall {
     ImportTier(StreamUid, ShardId),
     /// The reply is a list of `(u128, Adoption)`, for the clusters whose objects this one has borrowed.
     AdoptTier,
-    /// The payload is a row from a backup. Version 0.3.0 does not know this call.
+    /// The payload is a row from a backup.
     ReadTier(ShardId, TierRead),
     /// Stops the deletions in borrowed folders. The reply is a `Result<Vec<u128>, String>`: their clusters, or why this
-    /// cluster may not. Version 0.4.0 does not know this call.
+    /// cluster may not.
     ReserveTier,
-    /// The reply is a `BTreeMap<StreamUid, Timestamp>`: the time to which the records of each stream have aged. It is
-    /// empty below feature level 28. Version 0.7.0 does not know this call.
+    /// The reply is a `BTreeMap<StreamUid, Timestamp>`: the time to which the records of each stream have aged.
+    /// Version 0.7.0 does not know this call.
     ExportAges,
     /// Stops the ageing of a restored stream's records, at their time from `ExportAges`. The reply is `()`. This and the
     /// next call need feature level 30.
@@ -64,9 +64,10 @@ pub enum TierRead {
     /// Reads an object, from the page that holds a counter. The reply is an `Option<TierPart>` with the chunks as its
     /// payload. `None` if the header is missing or corrupt.
     Pages { number: u64, from: Counter },
-    /// Lists the objects that were uploaded after the row. The reply is a `Vec<String>` with their ranges, for people.
-    Newer,
-    /// Like `Newer`, without the ranges that have no record after this one. Version 0.4.0 does not know it.
+    /// Keeps the position of the next variant.
+    Retired,
+    /// Lists the objects that were uploaded after the row and have a record after this one. The reply is a `Vec<String>`
+    /// with their ranges, for people.
     Beyond(Counter),
 }
 

@@ -110,9 +110,6 @@ macro_rules! metadata_calls {
             CreateStream(CreateStreamRequest) [on calls for GroupId::METADATA]
                 create_stream(request_id: RequestId, account: AccountId, name: StreamName, shards: NonZeroU32)
                     -> CreateStreamReply;
-            /// Deletes a stream and waits until it is gone. False when there was no such stream.
-            DeleteStream(DeleteStreamRequest) [on calls for GroupId::METADATA]
-                delete_stream(account: AccountId, name: StreamName) -> bool;
             /// Proposes an encoded catalog command and returns its encoded outcome. The command must be safe to repeat
             /// (I12). [`propose`] is the typed wrapper.
             Propose(ProposeRequest) [on calls for GroupId::METADATA]

@@ -26,6 +26,12 @@ pub enum CreateStreamReply {
 pub trait MetadataNode: Send + Sync + 'static {
     metadata_calls!(trait_methods);
 
+    /// Deletes a stream and waits until it is gone. False if there was none. Only a router implements it, because the
+    /// name must be resolved once for all attempts.
+    fn delete_stream(&self, _: AccountId, _: StreamName) -> BoxFuture<'_, Result<bool, NodeError>> {
+        Box::pin(std::future::ready(Err(NodeError::unavailable("a leader deletes a stream only by its uid"))))
+    }
+
     /// The leader known to the local replica. `None` if it knows none or the role is remote.
     fn leader(&self) -> Option<NodeId> {
         None

@@ -1,6 +1,7 @@
 use super::*;
+use anabranch_catalog::Command;
 use anabranch_catalog::{
-    BeginDeleteStream, Bootstrap, Catalog, CreateStream, FEATURE_LEVEL, FinishDeleteStream, NodeAddresses, TokenSecret,
+    Bootstrap, Catalog, CreateStream, FEATURE_LEVEL, FinishDeleteStream, NodeAddresses, TokenSecret,
 };
 use anabranch_types::{ClusterId, Incarnation, Timestamp};
 use futures::future::ready;
@@ -9,36 +10,20 @@ use std::collections::BTreeMap;
 
 const NOW: Timestamp = Timestamp::from_millis(1_742_000_000_000);
 
-/// The part of each deletion that gets lost.
-#[derive(PartialEq)]
-enum Lost {
-    Nothing,
-    Call,
-    Reply,
-}
-
 /// A catalog leader on which every deleted stream is immediately re-created.
 struct Leader {
     /// The catalog and the index of its last entry.
     catalog: Mutex<(Catalog, u64)>,
     view: ViewWatch,
-    lost: Lost,
+    loses_replies: bool,
     /// How many version queries fail before it leads.
     rejections_left: Mutex<u32>,
-    /// The feature level that its view reports.
-    level: u16,
 }
 
 impl Leader {
-    /// A leader that deletes by name.
     fn new() -> Self {
-        Leader::at_level(BeginDeleteStreamByUid::KIND.level() - 1)
-    }
-
-    fn at_level(level: u16) -> Self {
-        let view = ViewWatch::new(ClusterView { map: Arc::default(), keys: None, feature_level: level });
-        let leader =
-            Leader { catalog: Mutex::default(), view, lost: Lost::Reply, rejections_left: Mutex::default(), level };
+        let view = ViewWatch::new(ClusterView { map: Arc::default(), keys: None, feature_level: FEATURE_LEVEL });
+        let leader = Leader { catalog: Mutex::default(), view, loses_replies: true, rejections_left: Mutex::default() };
         leader.apply(&Bootstrap {
             cluster: ClusterId(7),
             node: NodeId(1),
@@ -61,7 +46,7 @@ impl Leader {
         let (catalog, index) = &mut *self.catalog.lock();
         *index += 1;
         let outcome = catalog.apply(*index, command, &mut Vec::new()).expect("of this build");
-        self.view.publish(ClusterView { map: catalog.shard_map(), keys: None, feature_level: self.level });
+        self.view.publish(ClusterView { map: catalog.shard_map(), keys: None, feature_level: FEATURE_LEVEL });
         outcome
     }
 
@@ -94,16 +79,6 @@ impl MetadataNode for Leader {
         Box::pin(ready(Ok(CreateStreamReply::Exists)))
     }
 
-    fn delete_stream(&self, account: AccountId, name: StreamName) -> BoxFuture<'_, Result<bool, NodeError>> {
-        if self.lost != Lost::Call {
-            let uid = self.apply(&BeginDeleteStream { account, name: name.clone() }).uid;
-            self.apply(&FinishDeleteStream { uid });
-            self.create(&name);
-        }
-        let lost = NodeError::Unknown { reason: "no response".to_owned() };
-        Box::pin(ready(if self.lost == Lost::Nothing { Ok(true) } else { Err(lost) }))
-    }
-
     fn propose(&self, command: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
         let outcome = self.apply_bytes(&command);
         let Ok(deleting) = BeginDeleteStreamByUid::decode_outcome(&outcome).expect("a deletion") else {
@@ -111,7 +86,8 @@ impl MetadataNode for Leader {
         };
         self.apply(&FinishDeleteStream { uid: deleting.uid });
         self.create(&named("orders"));
-        Box::pin(ready(Err(NodeError::Unknown { reason: "no response".to_owned() })))
+        let lost = NodeError::Unknown { reason: "no response".to_owned() };
+        Box::pin(ready(if self.loses_replies { Err(lost) } else { Ok(outcome) }))
     }
 
     fn version(&self) -> BoxFuture<'_, Result<MapVersion, NodeError>> {
@@ -126,14 +102,13 @@ impl MetadataNode for Leader {
 
 #[tokio::test(start_paused = true)]
 async fn i12_a_retried_deletion_spares_a_new_stream_with_the_same_name() {
-    for leader in [Leader::new(), Leader::at_level(FEATURE_LEVEL)] {
-        let name = named("orders");
-        let (old, view) = (leader.create(&name), leader.view.clone());
-        let router = leader.behind(view.clone());
-        assert!(router.delete_stream(AccountId::DEFAULT, name.clone()).await.expect("it is deleted"));
-        let named = view.load().map.stream_named(AccountId::DEFAULT, &name).map(|map| map.stream.uid);
-        assert_eq!(named, Some(StreamUid(old.0 + 1)), "the first re-created stream survives");
-    }
+    let leader = Leader::new();
+    let name = named("orders");
+    let (old, view) = (leader.create(&name), leader.view.clone());
+    let router = leader.behind(view.clone());
+    assert!(router.delete_stream(AccountId::DEFAULT, name.clone()).await.expect("it is deleted"));
+    let named = view.load().map.stream_named(AccountId::DEFAULT, &name).map(|map| map.stream.uid);
+    assert_eq!(named, Some(StreamUid(old.0 + 1)), "the first re-created stream survives");
 }
 
 #[tokio::test(start_paused = true)]
@@ -149,7 +124,7 @@ async fn a_deletion_waits_for_a_leader_until_its_deadline() {
 
 #[tokio::test(start_paused = true)]
 async fn a_node_whose_view_lags_deletes_the_streams_that_it_knows() {
-    let leader = Leader { lost: Lost::Nothing, ..Leader::new() };
+    let leader = Leader { loses_replies: false, ..Leader::new() };
     leader.create(&named("orders"));
     let lagging = ViewWatch::new(ClusterView::clone(&leader.view.load()));
     leader.create(&named("newer"));
@@ -160,26 +135,8 @@ async fn a_node_whose_view_lags_deletes_the_streams_that_it_knows() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_deletion_from_a_stale_view_does_not_succeed_while_the_name_is_in_use() {
-    let (leader, name) = (Leader { lost: Lost::Call, ..Leader::new() }, named("orders"));
-    let old = leader.create(&name);
-    let (view, lagging) = (leader.view.clone(), ViewWatch::new(ClusterView::clone(&leader.view.load())));
-    leader.apply(&BeginDeleteStream { account: AccountId::DEFAULT, name: name.clone() });
-    leader.apply(&FinishDeleteStream { uid: old });
-    leader.create(&name);
-    let router = leader.behind(lagging.clone());
-    let catches_up = async {
-        router.env.sleep(VIEW_TIMEOUT + Duration::from_secs(1)).await;
-        lagging.publish(ClusterView::clone(&view.load()));
-    };
-    let (deleted, ()) = tokio::join!(router.delete_stream(AccountId::DEFAULT, name.clone()), catches_up);
-    assert!(matches!(deleted, Err(NodeError::Unknown { .. })), "{deleted:?}");
-    assert!(view.load().map.stream_named(AccountId::DEFAULT, &name).is_some());
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_deletion_by_uid_from_a_stale_view_neither_deletes_the_new_stream_nor_succeeds() {
-    let (leader, name) = (Leader::at_level(FEATURE_LEVEL), named("orders"));
+async fn a_deletion_from_a_stale_view_neither_deletes_the_new_stream_nor_succeeds() {
+    let (leader, name) = (Leader::new(), named("orders"));
     let old = leader.create(&name);
     let (view, lagging) = (leader.view.clone(), ViewWatch::new(ClusterView::clone(&leader.view.load())));
     leader.apply(&BeginDeleteStreamByUid { uid: old });

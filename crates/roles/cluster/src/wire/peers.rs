@@ -32,6 +32,11 @@ pub trait Peers: Send + Sync + 'static {
         0
     }
 
+    /// As [`crate::ClusterView::is_below_floor`].
+    fn is_below_floor(&self) -> bool {
+        false
+    }
+
     /// Records the address that an authenticated caller announced.
     fn record_address(&self, _node: NodeId, _at: PeerAddress) {}
 
@@ -99,6 +104,10 @@ impl KnownPeers {
 }
 
 impl Peers for KnownPeers {
+    fn is_below_floor(&self) -> bool {
+        self.view.load().is_below_floor()
+    }
+
     fn peer(&self, node: NodeId) -> Option<PeerAddress> {
         self.view.peer(node)
     }

@@ -244,12 +244,7 @@ impl StorageNode for Script {
     fn wall_times(&self) -> BoxFuture<'_, Result<WallTimes, NodeError>> {
         let done = self.record("time".to_owned(), &self.done);
         let [deletion, stepped] = [7, 5].map(std::time::Duration::from_secs);
-        let delay = anabranch_runtime::ExpiryDelay {
-            deletion,
-            stepped,
-            correction_age: deletion + stepped,
-            is_confirmed: true,
-        };
+        let delay = anabranch_runtime::ExpiryDelay { deletion, stepped };
         let times = WallTimes { shown: Timestamp::from_millis(u64::MAX), stamped: Timestamp::EPOCH, delay };
         async move { done.await.map(|()| times) }.boxed()
     }
@@ -264,11 +259,6 @@ impl MetadataNode for Script {
         shards: NonZeroU32,
     ) -> BoxFuture<'_, Result<CreateStreamReply, NodeError>> {
         self.record(format!("{request:?} {account:?} {name:?} {shards:?}"), &self.created)
-    }
-
-    fn delete_stream(&self, account: AccountId, name: StreamName) -> BoxFuture<'_, Result<bool, NodeError>> {
-        let done = self.record(format!("{account:?} {name:?}"), &self.done);
-        async move { done.await.map(|()| true) }.boxed()
     }
 
     fn propose(&self, command: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {

@@ -236,8 +236,6 @@ async fn a_remote_metadata_role_returns_what_the_local_one_returns() {
     }
     for reply in errors().into_iter().map(Err).chain([Ok(())]) {
         *script.done.lock() = reply;
-        let there = remote.delete_stream(account, name.clone()).await;
-        same(there, script.delete_stream(account, name.clone()).await);
         let command = Bytes::from_static(b"a command");
         same(remote.propose(command.clone()).await, script.propose(command).await);
         same(remote.version().await, script.version().await);

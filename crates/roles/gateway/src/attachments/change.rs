@@ -6,8 +6,8 @@ use crate::gateway::Gateway;
 use crate::{convert, tags};
 use anabranch_api::{ApiError, IteratorStart, RequestContext, messages};
 use anabranch_catalog::{
-    Attachment, AttachmentChange, AttachmentError, AttachmentSettings, Command, CommandKind, CreateAttachment,
-    DeleteAttachment, Recorded, StreamMap, UpdateAttachment,
+    Attachment, AttachmentChange, AttachmentError, AttachmentSettings, Command, CreateAttachment, DeleteAttachment,
+    Recorded, StreamMap, UpdateAttachment,
 };
 use anabranch_types::limits::CHANNELS_PER_STREAM_MAX;
 use anabranch_types::{AttachmentArn, AttachmentId, AttachmentKind, ConsumerName, MapVersion, Tags};
@@ -23,7 +23,6 @@ pub(super) async fn create(
     settings: AttachmentSettings,
     start: IteratorStart,
 ) -> Result<Attachment, ApiError> {
-    gateway.check_level(CommandKind::CreateAttachment)?;
     tags::rules::check(&tags, &map.stream.name, context.account)?;
 
     let kind = settings.kind();

@@ -4,9 +4,7 @@ use crate::gateway::Gateway;
 use crate::tags::change;
 use crate::{convert, resolve};
 use anabranch_api::{ApiError, Consumer, RegisterStreamConsumer, RequestContext, StreamSelector, messages};
-use anabranch_catalog::{
-    CommandKind, Consumer as CatalogConsumer, RegisterConsumer, RegisterConsumerError, RegisterTaggedConsumer,
-};
+use anabranch_catalog::{Consumer as CatalogConsumer, RegisterConsumer, RegisterConsumerError, RegisterTaggedConsumer};
 use anabranch_types::limits::TAGS_PER_STREAM_MAX;
 
 pub(crate) async fn register_stream_consumer(
@@ -29,10 +27,8 @@ pub(crate) async fn register_stream_consumer(
     };
     let tagged = RegisterTaggedConsumer { consumer, tags: request.tags };
     let outcome = if tagged.tags.is_empty() {
-        gateway.check_level(CommandKind::RegisterConsumer)?;
         gateway.propose(&tagged.consumer).await?
     } else {
-        gateway.check_level(CommandKind::RegisterTaggedConsumer)?;
         gateway.propose(&tagged).await?
     };
 

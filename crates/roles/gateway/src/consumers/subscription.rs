@@ -9,7 +9,7 @@ use crate::monitoring::record_event;
 use anabranch_api::{
     ApiError, Call, ErrorCode, IteratorStart, Record, RequestContext, SubscribeToShardEvent, Subscription, messages,
 };
-use anabranch_catalog::{CONTINUATION_LEVEL, Shard, StreamMap};
+use anabranch_catalog::{Shard, StreamMap};
 use anabranch_cluster::{ClusterView, NodeError, SubscriptionRead};
 use anabranch_runtime::{MOMENT, STALLED_AFTER};
 use anabranch_types::{ConsumerArn, Counter, Holder, MapVersion, Monotonic, SequenceNumber, StreamUid, Timestamp};
@@ -35,9 +35,6 @@ pub(crate) struct ShardSubscription {
     ends_at: Monotonic,
     /// The sequence number just before the cursor's position.
     continuation: SequenceNumber,
-    /// Whether events carry a number just after `continuation`, so that a subscription at that number repeats no
-    /// record. Older nodes reject such numbers (D15).
-    continues_between_records: bool,
     last_event_at: Monotonic,
     /// When the current run of failures began.
     failing_since: Option<Monotonic>,
@@ -83,7 +80,6 @@ impl ShardSubscription {
             target,
             ends_at: now + gateway.options.subscription_duration,
             continuation,
-            continues_between_records: gateway.view.load().feature_level >= CONTINUATION_LEVEL,
             last_event_at: now,
             failing_since: None,
             is_over: false,
@@ -187,8 +183,6 @@ impl ShardSubscription {
             None => {}
         }
 
-        // The shared encoding has the newer form of the continuation.
-        let encoded = encoded.filter(|_| self.continues_between_records);
         let event = SubscribeToShardEvent { trimmed, encoded, grant, ..self.event(records) };
         let Some(child_shards) = children else { return Ok(event) };
         self.is_over = true;
@@ -196,10 +190,10 @@ impl ShardSubscription {
     }
 
     fn event(&self, records: Vec<Record>) -> SubscribeToShardEvent {
-        let last = self.continuation;
         SubscribeToShardEvent {
             records,
-            continuation: Some(if self.continues_between_records { last.just_after() } else { last }),
+            // A subscription at this number repeats no record.
+            continuation: Some(self.continuation.just_after()),
             millis_behind_latest: self.cursor.millis_behind_latest,
             child_shards: Vec::new(),
             trimmed: None,

@@ -7,7 +7,7 @@ use super::rotation;
 use crate::gateway::Gateway;
 use crate::records::route::IndexedRecord;
 use anabranch_api::{ApiError, ErrorCode, messages};
-use anabranch_catalog::{COMPRESSED_ENCRYPTION_LEVEL, StreamMap};
+use anabranch_catalog::StreamMap;
 use anabranch_cluster::PutRecordIn;
 use anabranch_runtime::{BudgetExhausted, Charge, blocking};
 use anabranch_types::{ENCRYPTION_OVERHEAD_BYTES, Monotonic};
@@ -45,8 +45,7 @@ pub(crate) async fn encrypt_records(
 
     let count = u32::try_from(records.len()).expect("a call has at most 500 records");
     let (encryptor, first) = key.take_numbers(count, random);
-    let compresses = gateway.options.compresses_before_encryption
-        && gateway.view.load().feature_level >= COMPRESSED_ENCRYPTION_LEVEL;
+    let compresses = gateway.options.compresses_before_encryption;
     let work = move || encrypt_all(&encryptor, first, compresses, charge, records);
     if bytes <= IN_PLACE_BYTES_MAX {
         return Ok(work());

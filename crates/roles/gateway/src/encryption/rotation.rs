@@ -4,7 +4,7 @@
 
 use super::data_keys::PlaintextKey;
 use crate::gateway::Gateway;
-use anabranch_catalog::{CommandKind, RotateDataKey, RotateDataKeyError, StreamKey};
+use anabranch_catalog::{RotateDataKey, RotateDataKeyError, StreamKey};
 use anabranch_cluster::propose;
 use anabranch_runtime::OnFailure;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ pub(super) const ROTATION_PERIOD: Duration = Duration::from_secs(30 * 24 * 3600)
 /// when the key is next unwrapped.
 pub(super) fn replace_when_old(gateway: &Gateway, key: &Arc<PlaintextKey>, stored: &StreamKey) {
     let now = gateway.now();
-    let is_due = now >= stored.created.plus(ROTATION_PERIOD) && gateway.check_level(CommandKind::RotateDataKey).is_ok();
+    let is_due = now >= stored.created.plus(ROTATION_PERIOD);
     if !is_due || key.is_being_replaced.swap(true, Ordering::Relaxed) {
         return;
     }

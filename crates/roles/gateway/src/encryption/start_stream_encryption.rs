@@ -6,9 +6,7 @@ use crate::gateway::Gateway;
 use crate::resolve::{self};
 use crate::streams::retention::wait_until_applied;
 use anabranch_api::{ApiError, RequestContext, StartStreamEncryption, messages};
-use anabranch_catalog::{
-    CommandKind, NodeRole, StartStreamEncryption as Command, StartStreamEncryptionError as CommandError,
-};
+use anabranch_catalog::{NodeRole, StartStreamEncryption as Command, StartStreamEncryptionError as CommandError};
 use anabranch_kms::KmsError;
 use anabranch_types::{NodeId, StreamUid, WrappedKey};
 use futures::future::join_all;
@@ -19,7 +17,6 @@ pub(crate) async fn start_stream_encryption(
     request: StartStreamEncryption,
 ) -> Result<(), ApiError> {
     let map = resolve::latest_stream(gateway, context, &request.stream).await?;
-    gateway.check_level(CommandKind::StartStreamEncryption)?;
     let uid = map.stream.uid;
     let wrapped = gateway.options.kms.generate_data_key(&request.key, uid).await;
     let wrapped = wrapped.map_err(|error| {

@@ -5,7 +5,7 @@ use crate::gateway::Gateway;
 use crate::resolve::{self};
 use anabranch_api::{ApiError, RequestContext, StopStreamEncryption, messages};
 use anabranch_catalog::{
-    CommandKind, StopStreamEncryption as Command, StopStreamEncryptionError as CommandError, StreamMap, StreamStatus,
+    StopStreamEncryption as Command, StopStreamEncryptionError as CommandError, StreamMap, StreamStatus,
 };
 use anabranch_kms::KmsError;
 use anabranch_types::KmsKeyId;
@@ -16,7 +16,6 @@ pub(crate) async fn stop_stream_encryption(
     request: StopStreamEncryption,
 ) -> Result<(), ApiError> {
     let map = resolve::latest_stream(gateway, context, &request.stream).await?;
-    gateway.check_level(CommandKind::StopStreamEncryption)?;
     // Skip the check for a retry, which has passed it before (I12), and for an inactive stream, which the catalog
     // rejects.
     if map.stream.status == StreamStatus::Active && !map.is_recent_encryption_call(context.request_id) {

@@ -7,7 +7,7 @@ mod ledger;
 
 use crate::gateway::Gateway;
 use anabranch_api::{ApiError, messages};
-use anabranch_catalog::{STORAGE_LIMITS_LEVEL, StreamMap};
+use anabranch_catalog::StreamMap;
 use anabranch_cluster::{StreamSize, measure_stream};
 use anabranch_types::{GroupId, StreamUid};
 use ledger::{Accuracy, Ledger, Measurement, Need, RECHECK_INTERVAL};
@@ -84,10 +84,9 @@ impl CappedStream {
 }
 
 impl Gateway {
-    /// The cap in force. The default applies once every node can measure a stream.
+    /// The cap in force.
     pub(crate) fn cap_of(&self, map: &StreamMap) -> Option<NonZeroU64> {
-        let default = self.options.stream_cap_bytes.filter(|_| self.view.load().feature_level >= STORAGE_LIMITS_LEVEL);
-        map.stream.cap.or(default)
+        map.stream.cap.or(self.options.stream_cap_bytes)
     }
 
     fn capped_stream(&self, uid: StreamUid) -> Arc<CappedStream> {

@@ -2,7 +2,7 @@
 
 use super::route::{self, IndexedRecord, Part};
 use crate::gateway::Gateway;
-use anabranch_catalog::{COMPRESSION_LEVEL, StreamMap};
+use anabranch_catalog::StreamMap;
 use anabranch_runtime::blocking;
 use anabranch_types::{RecordId, RequestId};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use std::sync::Arc;
 /// The most bytes to compress on an async task, about 1 ms of work. Larger calls go to a blocking thread.
 const IN_PLACE_BYTES_MAX: usize = 256 << 10;
 
-/// [`route::split`], with compression if every node knows it. `records` are unchanged when it returns.
+/// [`route::split`], on the blocking pool if it has much to compress. `records` are unchanged when it returns.
 pub(super) async fn split(
     gateway: &Gateway,
     map: &Arc<StreamMap>,
@@ -20,17 +20,14 @@ pub(super) async fn split(
     small_item_bytes: usize,
 ) -> Vec<Part> {
     let issued = gateway.now();
-    let level = gateway.view.load().feature_level;
-    let compresses = level >= COMPRESSION_LEVEL;
-
     let plaintext = records.iter().filter(|(_, record)| record.partition_key.is_some());
-    if compresses && plaintext.map(|(_, record)| record.data.len()).sum::<usize>() > IN_PLACE_BYTES_MAX {
+    if plaintext.map(|(_, record)| record.data.len()).sum::<usize>() > IN_PLACE_BYTES_MAX {
         let lent = Arc::new(std::mem::take(records));
         let work = {
             let map = Arc::clone(map);
             let records = Arc::clone(&lent);
             let ids = ids.to_vec();
-            move || route::split(&map, &records, &ids, request_id, issued, level, small_item_bytes)
+            move || route::split(&map, &records, &ids, request_id, issued, small_item_bytes)
         };
         let parts = blocking(work).await;
         *records = Arc::unwrap_or_clone(lent);
@@ -40,5 +37,5 @@ pub(super) async fn split(
         }
     }
 
-    route::split(map, records, ids, request_id, issued, level, small_item_bytes)
+    route::split(map, records, ids, request_id, issued, small_item_bytes)
 }

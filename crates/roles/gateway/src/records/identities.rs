@@ -14,7 +14,7 @@ use super::route::IndexedRecord;
 use super::send::put_by_leader;
 use crate::gateway::Gateway;
 use anabranch_api::{Numbering, RequestContext};
-use anabranch_catalog::{IDEMPOTENCE_LEVEL, Shard, StreamMap};
+use anabranch_catalog::{Shard, StreamMap};
 use anabranch_cluster::{NodeError, PutChunks, PutItem, PutRequest, RecordResult, RoutedBy, ShardKey, ViewWatch};
 use anabranch_types::{
     GroupId, HashKey, IDEMPOTENCE_WINDOW_MAX, Monotonic, RecordId, RequestId, ShardId, Timestamp, WriterId,
@@ -25,11 +25,8 @@ use std::sync::Arc;
 /// A lookup that has this many records takes no further shard.
 const LOOKUP_RECORDS: usize = 16_384;
 
-/// The identity of each of a call's `count` records. Empty if they have none, or if a node may not know identities.
-pub(super) fn of_call(gateway: &Gateway, context: &RequestContext, map: &StreamMap, count: usize) -> Vec<RecordId> {
-    if gateway.view.load().feature_level < IDEMPOTENCE_LEVEL {
-        return Vec::new();
-    }
+/// The identity of each of a call's `count` records. Empty if they have none.
+pub(super) fn of_call(context: &RequestContext, map: &StreamMap, count: usize) -> Vec<RecordId> {
     // Streams share groups, and a writer's numbers in one stream must not settle those in another.
     let in_stream = |writer: WriterId| WriterId(writer.0 ^ u128::from(map.stream.uid.0));
     match &context.numbering {

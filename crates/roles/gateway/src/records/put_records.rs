@@ -136,7 +136,7 @@ impl<'a> Put<'a> {
         let results = vec![None; entries.len()];
         let deadline = gateway.deadline(context, gateway.options.put_timeout);
         let map = distribution::map_for(gateway, map, &entries).await?;
-        let ids = identities::of_call(gateway, context, &map, entries.len());
+        let ids = identities::of_call(context, &map, entries.len());
         let request_id = context.request_id;
 
         let (keys, records) = distribution::records(&map, entries);

@@ -7,7 +7,7 @@ use super::get_shard_iterator::locate;
 use crate::gateway::Gateway;
 use crate::tokens::iterator::Position;
 use anabranch_api::{ApiError, RequestContext};
-use anabranch_catalog::{CATALOG_RECOVERY_LEVEL, Shard, StreamMap};
+use anabranch_catalog::{Shard, StreamMap};
 use anabranch_cluster::ReadStart;
 use anabranch_types::{Counter, SequenceNumber};
 
@@ -23,7 +23,7 @@ pub(crate) async fn from_number(
     if number.counter == Counter::ZERO || number.counter == Counter::END {
         return Ok(next);
     }
-    let unread_from = number.arrived_before().filter(|_| gateway.view.load().feature_level >= CATALOG_RECOVERY_LEVEL);
+    let unread_from = number.arrived_before();
     let start = unread_from.map_or(ReadStart::Latest, |unread_from| ReadStart::Resume { next, unread_from });
     Ok(Box::pin(locate(gateway, context, map, shard, start)).await?.min(next))
 }

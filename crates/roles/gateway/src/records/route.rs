@@ -1,6 +1,6 @@
 //! Routes records to the groups that hold their shards, packs them, and tracks their positions in the request.
 
-use anabranch_catalog::{BUNDLES_LEVEL, COMPRESSION_LEVEL, Shard, StreamMap};
+use anabranch_catalog::{Shard, StreamMap};
 use anabranch_cluster::{Bundle, PutChunks, PutItem, PutRecordIn, PutRequest, RoutedBy, ShardKey};
 use anabranch_types::{GroupId, RecordId, RequestId, ShardId, Timestamp, saved_bytes};
 use std::sync::Arc;
@@ -56,7 +56,6 @@ pub(crate) fn split(
     ids: &[RecordId],
     request_id: RequestId,
     issued: Timestamp,
-    feature_level: u16,
     small_item_bytes: usize,
 ) -> Vec<Part> {
     let route = |(index, (_, record)): (usize, &IndexedRecord)| {
@@ -70,7 +69,7 @@ pub(crate) fn split(
     let bytes =
         |routed: &[Routed]| routed.iter().map(|(_, _, index)| packed_bytes_max(&records[*index].1)).sum::<usize>();
     let item = |routed: &[Routed], bundles: bool| {
-        let compresses = feature_level >= COMPRESSION_LEVEL && (!bundles || bytes(routed) >= LARGE_ITEM_BYTES);
+        let compresses = !bundles || bytes(routed) >= LARGE_ITEM_BYTES;
         let own = routed.iter().map(|(_, _, index)| &records[*index]);
         let positions: Vec<usize> = own.clone().map(|(position, _)| *position).collect();
         let own = own.map(|(_, record)| record.borrowed());
@@ -86,8 +85,7 @@ pub(crate) fn split(
     let part = |routed: &[Routed]| {
         let shards = || routed.chunk_by(|one, next| one.1 == next.1);
         let is_plaintext = records[routed[0].2].1.partition_key.is_some();
-        let bundles =
-            feature_level >= BUNDLES_LEVEL && is_plaintext && suits_bundle(shards().map(bytes), small_item_bytes);
+        let bundles = is_plaintext && suits_bundle(shards().map(bytes), small_item_bytes);
         let (mut items, positions): (Vec<PutItem>, _) = shards().map(|routed| item(routed, bundles)).unzip();
         if bundles {
             Bundle::compress(&mut Vec::from_iter(items.iter_mut().map(|item| &mut item.records)));

@@ -5,10 +5,9 @@
 
 use super::create_stream::{new_stream, show_new_stream};
 use crate::gateway::Gateway;
-use crate::tags::tag_new_stream;
 use anabranch_api::{ApiError, RequestContext, messages};
 use anabranch_catalog::{
-    CommandKind, CreateAutoStream, CreateOnDemandStream, CreateOnDemandStreamError, CreateStreamError, StreamStatus,
+    CreateAutoStream, CreateOnDemandStream, CreateOnDemandStreamError, CreateStreamError, StreamStatus,
 };
 use anabranch_types::limits::{ON_DEMAND_SHARDS_INITIAL, ON_DEMAND_SHARDS_MAX};
 use anabranch_types::{RecordDistribution, StreamName};
@@ -31,7 +30,6 @@ pub(super) async fn command(
     name: &StreamName,
     warm_mibps: Option<u32>,
 ) -> Result<CreateOnDemandStream, ApiError> {
-    gateway.check_level(CommandKind::CreateOnDemandStream)?;
     if warm_mibps.is_some() {
         gateway.refresh().await?;
         gateway.check_committed(context.account)?;
@@ -55,19 +53,23 @@ pub(super) async fn create(
     let command = command(gateway, context, name, warm_mibps).await?;
     let outcome = match distribution {
         RecordDistribution::UserPartitionKey => gateway.propose(&command).await?,
-        RecordDistribution::Auto => {
-            gateway.check_level(CommandKind::CreateAutoStream)?;
-            gateway.propose(&CreateAutoStream { stream: command }).await?
-        }
+        RecordDistribution::Auto => gateway.propose(&CreateAutoStream { stream: command }).await?,
     };
     if let Err(rejection) = outcome {
         // An earlier attempt of this call created the stream, so the call succeeded even though the stream is now being
         // deleted (I12).
-        let is_own = is_deleting(&rejection) && tag_new_stream::created_stream(gateway, context, name).await?.is_some();
+        let is_own = is_deleting(&rejection) && has_created(gateway, context, name).await?;
         return if is_own { Ok(()) } else { Err(to_api_error(context, name, &rejection)) };
     }
     show_new_stream(gateway, name).await;
     Ok(())
+}
+
+/// Whether this call created the stream that has the name.
+async fn has_created(gateway: &Gateway, context: &RequestContext, name: &StreamName) -> Result<bool, ApiError> {
+    gateway.refresh().await?;
+    let view = gateway.view.load();
+    Ok(view.map.stream_named(context.account, name).is_some_and(|map| map.stream.request == context.request_id))
 }
 
 /// Whether the name belongs to a stream that is being deleted.

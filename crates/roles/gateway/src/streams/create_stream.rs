@@ -1,13 +1,12 @@
 //! CreateStream.
 
-use super::{create_on_demand_stream, record_size};
+use super::create_on_demand_stream;
 use crate::gateway::Gateway;
 use crate::resolve::node_failed;
-use crate::tags::tag_new_stream;
+use crate::tags;
 use anabranch_api::{ApiError, CreateStream, ErrorCode, RequestContext, messages};
 use anabranch_catalog::{
-    CommandKind, CreateOnDemandStream, CreateStreamWithSettings, CreateStreamWithSettingsError as Rejection,
-    InitialMode,
+    CreateOnDemandStream, CreateStreamWithSettings, CreateStreamWithSettingsError as Rejection, InitialMode,
 };
 use anabranch_cluster::CreateStreamReply;
 use anabranch_types::{RecordDistribution, StreamMode, StreamName};
@@ -18,8 +17,7 @@ pub(crate) async fn create_stream(
     context: &RequestContext,
     request: CreateStream,
 ) -> Result<(), ApiError> {
-    record_size::check_for_new_stream(gateway, request.max_record_kib)?;
-    tag_new_stream::check(gateway, context, &request.name, &request.tags).await?;
+    tags::change::check(context, &request.name, &request.tags)?;
     if request.mode == StreamMode::Provisioned {
         if request.distribution == RecordDistribution::Auto {
             return Err(messages::auto_needs_on_demand());
@@ -30,21 +28,17 @@ pub(crate) async fn create_stream(
     }
 
     let has_settings = !request.tags.is_empty() || request.max_record_kib != CreateStream::MAX_RECORD_KIB_DEFAULT;
-    if has_settings && gateway.has_level(&gateway.view.load(), CommandKind::CreateStreamWithSettings) {
+    if has_settings {
         return create_with_settings(gateway, context, request).await;
     }
 
-    let CreateStream { name, shard_count, mode, warm_throughput_mibps, max_record_kib, tags, distribution } = request;
+    let CreateStream { name, shard_count, mode, warm_throughput_mibps, distribution, .. } = request;
     match mode {
-        StreamMode::Provisioned => create_provisioned(gateway, context, &name, shard_count).await?,
+        StreamMode::Provisioned => create_provisioned(gateway, context, &name, shard_count).await,
         StreamMode::OnDemand => {
-            create_on_demand_stream::create(gateway, context, &name, warm_throughput_mibps, distribution).await?
+            create_on_demand_stream::create(gateway, context, &name, warm_throughput_mibps, distribution).await
         }
     }
-
-    // An older cluster needs a further command for each setting.
-    record_size::set_for_new_stream(gateway, context, &name, max_record_kib).await?;
-    tag_new_stream::tag(gateway, context, &name, tags).await
 }
 
 async fn create_with_settings(

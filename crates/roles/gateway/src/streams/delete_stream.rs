@@ -3,7 +3,7 @@
 use crate::gateway::Gateway;
 use crate::resolve::{node_failed, stream_name};
 use anabranch_api::{ApiError, DeleteStream, RequestContext, messages};
-use anabranch_catalog::{CommandKind, StreamStatus};
+use anabranch_catalog::StreamStatus;
 use anabranch_cluster::NodeError;
 use anabranch_types::StreamName;
 
@@ -33,11 +33,6 @@ async fn check_unused(
     name: &StreamName,
     deletes_consumers: bool,
 ) -> Result<(), ApiError> {
-    let obstacle = if deletes_consumers { CommandKind::CreateAttachment } else { CommandKind::RegisterConsumer };
-    if !gateway.has_level(&gateway.view.load(), obstacle) {
-        return Ok(());
-    }
-
     gateway.refresh().await?;
     let view = gateway.view.load();
     let map = view.map.stream_named(context.account, name).filter(|map| map.stream.status != StreamStatus::Deleting);

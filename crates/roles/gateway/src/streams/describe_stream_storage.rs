@@ -3,7 +3,6 @@
 use crate::gateway::Gateway;
 use crate::resolve;
 use anabranch_api::{ApiError, DescribeStreamStorage, RequestContext, StreamStorage};
-use anabranch_catalog::STORAGE_LIMITS_LEVEL;
 use anabranch_cluster::{StreamSize, measure_stream};
 
 pub(crate) async fn describe_stream_storage(
@@ -16,14 +15,10 @@ pub(crate) async fn describe_stream_storage(
     }
     let map = resolve::stream(gateway, context, &request.stream).await?;
     let view = gateway.view.load();
-    let size = if view.feature_level >= STORAGE_LIMITS_LEVEL {
-        Some(measure_stream(&gateway.router, &view.map, &map, &StreamSize::default()).await)
-    } else {
-        None
-    };
+    let size = measure_stream(&gateway.router, &view.map, &map, &StreamSize::default()).await;
     Ok(StreamStorage {
-        stored_bytes: size.as_ref().filter(|size| size.silent.is_empty()).map(StreamSize::bytes),
-        expiry_delay: size.map(|size| size.expiry_delay).unwrap_or_default(),
+        stored_bytes: size.silent.is_empty().then(|| size.bytes()),
+        expiry_delay: size.expiry_delay,
         cap: map.stream.cap,
         cap_bytes: gateway.cap_of(&map),
         is_protected: map.stream.is_protected,

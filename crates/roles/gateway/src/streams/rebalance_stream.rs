@@ -5,8 +5,8 @@ use crate::gateway::Gateway;
 use crate::resolve;
 use anabranch_api::{ApiError, MovingShard, Operation, Rebalance, RebalanceStream, RequestContext, messages};
 use anabranch_catalog::{
-    CommandKind, PlacementOptions, RebalanceStream as Command, RebalanceStreamError, ShardMove, StepsError, StreamMap,
-    StreamStatus, pending_groups, rebalance_moves,
+    PlacementOptions, RebalanceStream as Command, RebalanceStreamError, ShardMove, StepsError, StreamMap, StreamStatus,
+    pending_groups, rebalance_moves,
 };
 use anabranch_cluster::{collect_reports, leaders_of};
 use anabranch_types::{GroupId, NodeId};
@@ -26,7 +26,6 @@ pub(crate) async fn rebalance_stream(
     let selector = &request.stream;
     gateway.check_call_rate(Operation::UpdateShardCount, context, Some(&resolve::stream_name(context, selector)?))?;
     let stream = resolve::latest_stream(gateway, context, selector).await?;
-    gateway.check_level(CommandKind::RebalanceStream)?;
     if stream.stream.status != StreamStatus::Active {
         return Err(reshard::not_active(context, &stream, stream.stream.status));
     }
@@ -42,7 +41,7 @@ pub(crate) async fn rebalance_stream(
 
     let leaders: BTreeMap<GroupId, NodeId> =
         leaders_of(&reports).into_iter().map(|(group, (node, _))| (group, node)).collect();
-    let moves = rebalance_moves(&map, gateway.view.load().feature_level, &stream, &responsive, &leaders);
+    let moves = rebalance_moves(&map, &stream, &responsive, &leaders);
     let command = Command { uid: stream.stream.uid, moves, request: context.request_id };
     if !command.moves.is_empty() {
         let begun = gateway.propose(&command).await?.map_err(|rejection| to_api_error(context, &stream, &rejection))?;

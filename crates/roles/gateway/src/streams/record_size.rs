@@ -1,13 +1,10 @@
-//! UpdateMaxRecordSize, and the maximum record size of CreateStream.
-//!
-//! Below feature level 18, CreateStream sets the size with a second command, as in `tags/tag_new_stream.rs`.
+//! UpdateMaxRecordSize.
 
 use crate::convert;
 use crate::gateway::Gateway;
 use crate::resolve::{self};
-use crate::tags::tag_new_stream;
-use anabranch_api::{ApiError, CreateStream, RequestContext, UpdateMaxRecordSize, messages};
-use anabranch_catalog::{CommandKind, StreamStatus, UpdateMaxRecordSize as Command, UpdateMaxRecordSizeError};
+use anabranch_api::{ApiError, RequestContext, UpdateMaxRecordSize, messages};
+use anabranch_catalog::{UpdateMaxRecordSize as Command, UpdateMaxRecordSizeError};
 use anabranch_types::StreamName;
 
 pub(crate) async fn update_max_record_size(
@@ -42,46 +39,5 @@ fn to_api_error(
         UpdateMaxRecordSizeError::NotBootstrapped | UpdateMaxRecordSizeError::FeatureLevel { .. } => {
             messages::not_yet(rejection)
         }
-    }
-}
-
-/// Checks that the size can be set, before the stream is created.
-///
-/// # Errors
-/// `ServiceUnavailable` until every node supports the command.
-pub(super) fn check_for_new_stream(gateway: &Gateway, max_record_kib: u32) -> Result<(), ApiError> {
-    if max_record_kib == CreateStream::MAX_RECORD_KIB_DEFAULT {
-        return Ok(());
-    }
-    gateway.check_level(CommandKind::UpdateMaxRecordSize)
-}
-
-/// Sets the size of the stream that this call created, unless it has been deleted since.
-///
-/// # Errors
-/// The catalog's error, or a failure to reach it.
-pub(super) async fn set_for_new_stream(
-    gateway: &Gateway,
-    context: &RequestContext,
-    name: &StreamName,
-    max_record_kib: u32,
-) -> Result<(), ApiError> {
-    if max_record_kib == CreateStream::MAX_RECORD_KIB_DEFAULT {
-        return Ok(());
-    }
-    let Some(uid) = tag_new_stream::created_stream(gateway, context, name).await? else { return Ok(()) };
-    let max_record_bytes = u64::from(max_record_kib) << 10;
-    let command = Command { uid, max_record_bytes, request: context.request_id };
-    match gateway.propose(&command).await? {
-        // The next put through this node must use the new limit.
-        Ok(recorded) => {
-            gateway.wait_for_version(recorded.version).await;
-            Ok(())
-        }
-        Err(
-            UpdateMaxRecordSizeError::NoStream { .. }
-            | UpdateMaxRecordSizeError::Status { status: StreamStatus::Deleting },
-        ) => Ok(()),
-        Err(other) => Err(to_api_error(context, name, max_record_kib, &other)),
     }
 }

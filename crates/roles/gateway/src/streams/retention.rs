@@ -7,9 +7,7 @@ use anabranch_api::{
     ApiError, DecreaseStreamRetentionPeriod, ErrorCode, IncreaseStreamRetentionPeriod, RequestContext,
     SetShortRetention, StreamSelector, messages,
 };
-use anabranch_catalog::{
-    AbortReshard, RetentionDirection, STORAGE_LIMITS_LEVEL, SetRetention, SetRetentionError, StreamMap,
-};
+use anabranch_catalog::{AbortReshard, RetentionDirection, SetRetention, SetRetentionError, StreamMap};
 use anabranch_cluster::ClusterView;
 use anabranch_types::limits::{RETENTION_DEFAULT, RETENTION_MAX, RETENTION_MIN};
 use anabranch_types::{MapVersion, StreamName, StreamUid};
@@ -54,9 +52,6 @@ pub(crate) async fn set_short_retention(
         return Err(ApiError::new(ErrorCode::InvalidArgument, message));
     }
     let map = resolve::latest_stream(gateway, context, &request.stream).await?;
-    if gateway.view.load().feature_level < STORAGE_LIMITS_LEVEL {
-        return Err(messages::cluster_below_level());
-    }
     let direction =
         if retention < map.stream.retention { RetentionDirection::Decrease } else { RetentionDirection::Increase };
     commit(gateway, context, &map, direction, retention).await

@@ -9,9 +9,9 @@ use anabranch_api::{
     UpdateStreamWarmThroughputOutput, messages,
 };
 use anabranch_catalog::{
-    Command, CommandKind, Recorded, SetDistribution, SetDistributionError, SetStreamCap, SetStreamLimits,
-    SetStreamLimitsError, SetStreamProtection, UpdateStreamMode as ModeCommand, UpdateStreamModeError as ModeError,
-    UpdateWarmThroughput, UpdateWarmThroughputError as WarmError,
+    Command, Recorded, SetDistribution, SetDistributionError, SetStreamCap, SetStreamLimits, SetStreamLimitsError,
+    SetStreamProtection, UpdateStreamMode as ModeCommand, UpdateStreamModeError as ModeError, UpdateWarmThroughput,
+    UpdateWarmThroughputError as WarmError,
 };
 use anabranch_types::{StreamMode, StreamUid};
 
@@ -26,7 +26,6 @@ pub(crate) async fn update_stream_mode(
     }
 
     gateway.refresh().await?;
-    gateway.check_level(CommandKind::UpdateStreamMode)?;
     if warm_throughput_mibps.is_some() {
         gateway.check_committed(context.account)?;
     }
@@ -68,7 +67,6 @@ pub(crate) async fn update_stream_warm_throughput(
     request: UpdateStreamWarmThroughput,
 ) -> Result<UpdateStreamWarmThroughputOutput, ApiError> {
     gateway.refresh().await?;
-    gateway.check_level(CommandKind::UpdateWarmThroughput)?;
     // Like AWS, check this before looking up the stream.
     gateway.check_committed(context.account)?;
     let map = resolve::stream(gateway, context, &request.stream).await?;
@@ -95,7 +93,6 @@ pub(crate) async fn update_stream_record_distribution_strategy(
     request: UpdateStreamRecordDistributionStrategy,
 ) -> Result<(), ApiError> {
     let map = resolve::latest_stream(gateway, context, &request.stream).await?;
-    gateway.check_level(CommandKind::SetDistribution)?;
 
     let command = SetDistribution {
         uid: map.stream.uid,
@@ -150,7 +147,6 @@ async fn set<C: Command<Output = Recorded, Error = SetStreamLimitsError>>(
     command: impl FnOnce(StreamUid) -> C,
 ) -> Result<(), ApiError> {
     let map = resolve::latest_stream(gateway, context, stream).await?;
-    gateway.check_level(C::KIND)?;
     let command = command(map.stream.uid);
     let recorded = gateway.propose(&command).await?.map_err(|rejection| match rejection {
         SetStreamLimitsError::NoStream { .. } => messages::stream_not_found(&map.stream.name, context.account),

@@ -5,8 +5,7 @@ use crate::convert;
 use crate::gateway::Gateway;
 use anabranch_api::{ApiError, RequestContext, UpdateShardCount, UpdateShardCountOutput, messages};
 use anabranch_catalog::{
-    CommandKind, ScaleStream, ScalingRules, StreamMap, UpdateShardCount as Command,
-    UpdateShardCountError as CommandError,
+    ScaleStream, ScalingRules, StreamMap, UpdateShardCount as Command, UpdateShardCountError as CommandError,
 };
 
 pub(crate) async fn update_shard_count(
@@ -25,9 +24,7 @@ pub(crate) async fn update_shard_count(
         request: context.request_id,
     };
 
-    // AWS's rules apply until every node supports custom ones.
-    let supports_custom_rules = gateway.has_level(&gateway.view.load(), CommandKind::ScaleStream);
-    let rules = if supports_custom_rules { gateway.options.scaling } else { ScalingRules::AWS };
+    let rules = gateway.options.scaling;
     let begun = if rules == ScalingRules::AWS {
         gateway.propose(&command).await?
     } else {

@@ -6,7 +6,6 @@ use anabranch_api::{
     BillingCommitment, ConsumerPage, DeleteStream, ErrorCode, Kinesis, ListStreamConsumers, ListStreams,
     RequestContext, UpdateAccountSettings,
 };
-use anabranch_catalog::FEATURE_LEVEL;
 use anabranch_types::{AccountId, RequestId, limits};
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,15 +38,6 @@ async fn a_commitment_ends_after_a_day_and_its_streams_have_more_consumers_until
     world.pass(23 * HOUR).await;
     assert_eq!(settled(&world).await, BillingCommitment::Disabled { ended: Some(earliest_end) });
     assert_eq!(consumers(), limits::CONSUMERS_PER_STREAM_MAX);
-}
-
-#[tokio::test(start_paused = true)]
-async fn account_settings_need_every_node_to_support_them() {
-    let world = World::of_level(6);
-    let rejected =
-        world.gateway.update_account_settings(&context(), UpdateAccountSettings { is_committed: true }).await;
-    assert_eq!(rejected.map_err(|error| error.code), Err(ErrorCode::ServiceUnavailable));
-    assert_eq!(settled(&world).await, BillingCommitment::Disabled { ended: None });
 }
 
 #[tokio::test(start_paused = true)]
@@ -86,7 +76,7 @@ async fn excess_calls_are_rejected_with_a_retry_delay() {
 #[tokio::test(start_paused = true)]
 async fn each_stream_has_its_own_rate_of_consumer_listings() {
     let options = GatewayOptions { limits_call_rates: true, ..GatewayOptions::default() };
-    let mut world = World::of_groups(1, FEATURE_LEVEL, Arc::new(FakeStorage::default()), options);
+    let mut world = World::of_groups(1, Arc::new(FakeStorage::default()), options);
     let maps = ["orders", "returns"].map(|name| world.active(name, 1));
     for map in maps {
         let list = async || {
@@ -104,7 +94,7 @@ async fn each_stream_has_its_own_rate_of_consumer_listings() {
 #[tokio::test(start_paused = true)]
 async fn a_producer_that_opens_or_reopens_its_call_uses_no_call_rate() {
     let options = GatewayOptions { limits_call_rates: true, ..GatewayOptions::default() };
-    let mut world = World::of_groups(1, FEATURE_LEVEL, Arc::new(FakeStorage::default()), options);
+    let mut world = World::of_groups(1, Arc::new(FakeStorage::default()), options);
     let uid = world.active("orders", 1).stream.uid;
     let reopening = RequestContext { stream_uid: Some(uid), ..context() };
     for _ in 0..100 {

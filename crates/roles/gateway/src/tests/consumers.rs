@@ -7,7 +7,6 @@ use anabranch_api::{
     DescribeStreamConsumer, DescribeStreamSummary, ErrorCode, Kinesis, ListStreamConsumers, RegisterStreamConsumer,
     RequestContext, messages,
 };
-use anabranch_catalog::FEATURE_LEVEL;
 use anabranch_types::{
     AccountId, ConsumerArn, ConsumerName, RequestId, StreamArn, StreamName, Tags, Timestamp, limits,
 };
@@ -57,7 +56,7 @@ async fn list(world: &World, page: ConsumerPage, max_results: usize) -> Result<(
 }
 
 fn world() -> World {
-    let mut world = World::of_level(FEATURE_LEVEL);
+    let mut world = World::new();
     world.active("orders", 1);
     world
 }
@@ -165,7 +164,7 @@ async fn a_list_may_name_the_streams_creation() {
 
 #[tokio::test(start_paused = true)]
 async fn a_creating_or_deleting_stream_neither_lists_nor_registers_consumers() {
-    let mut world = World::of_level(FEATURE_LEVEL);
+    let mut world = World::new();
     let absent = register(&world, "audit", 1).await.expect_err("no stream");
     assert_eq!(absent.code, ErrorCode::ResourceNotFound);
     world.create("orders", 1);
@@ -184,13 +183,6 @@ async fn a_consumer_is_registered_with_a_stream_re_created_through_another_node(
     harness.leader.create(2_000, "orders");
     let request = RegisterStreamConsumer { stream: stream(), name: consumer_name("audit"), tags: Tags::new() };
     harness.gateway.register_stream_consumer(&call(1), request).await.expect("the new stream is active");
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_cluster_with_an_older_node_registers_nothing() {
-    let mut world = World::of_level(5);
-    world.active("orders", 1);
-    assert_eq!(register(&world, "audit", 1).await, Err(messages::cluster_below_level()));
 }
 
 #[tokio::test(start_paused = true)]

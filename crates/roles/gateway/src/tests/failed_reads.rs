@@ -3,7 +3,6 @@
 use super::leader::{Harness, call};
 use super::world::{ScriptedReads, World, named};
 use anabranch_api::{ErrorCode, GetShardIterator, IteratorStart, Kinesis};
-use anabranch_catalog::FEATURE_LEVEL;
 use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest};
 use anabranch_types::{GroupId, limits};
 use std::sync::Arc;
@@ -11,8 +10,7 @@ use std::time::Duration;
 
 /// The error code of GetRecords when every storage read fails with `error`.
 async fn told(error: NodeError) -> Option<ErrorCode> {
-    let mut world =
-        World::over(FEATURE_LEVEL, ScriptedReads::scripted(move |_, _| (Duration::ZERO, Err(error.clone()))));
+    let mut world = World::over(ScriptedReads::scripted(move |_, _| (Duration::ZERO, Err(error.clone()))));
     world.active("orders", 1);
     let iterator = world.iterator("orders", IteratorStart::TrimHorizon).await.expect("an active stream");
     world.read(&iterator).await.err()
@@ -43,7 +41,7 @@ async fn a_read_that_queues_too_long_is_retryable() {
         };
         (Duration::from_secs(60), Ok(reply))
     };
-    let mut world = World::over(FEATURE_LEVEL, ScriptedReads::scripted(late));
+    let mut world = World::over(ScriptedReads::scripted(late));
     world.active("orders", 1);
     let iterator = world.iterator("orders", IteratorStart::TrimHorizon).await.expect("an active stream");
     assert_eq!(world.read(&iterator).await, Err(ErrorCode::ServiceUnavailable));
@@ -62,7 +60,7 @@ async fn a_timed_out_read_is_retried_with_a_smaller_size_and_marked_as_a_retry()
         let after = if nth == 0 { Duration::from_secs(3) } else { Duration::ZERO };
         (after, Ok(reply))
     });
-    let mut world = World::over(FEATURE_LEVEL, Arc::clone(&reads) as _);
+    let mut world = World::over(Arc::clone(&reads) as _);
     world.active("orders", 1);
     let iterator = world.iterator("orders", IteratorStart::TrimHorizon).await.expect("an active stream");
     world.read(&iterator).await.expect("the retry returns at once");

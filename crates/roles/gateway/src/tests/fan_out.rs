@@ -4,7 +4,6 @@ use super::world::{START, ScriptedReads, World, context};
 use anabranch_api::{
     ErrorCode, IteratorStart, Kinesis, RegisterStreamConsumer, RequestContext, SubscribeToShard, Subscription,
 };
-use anabranch_catalog::FEATURE_LEVEL;
 use anabranch_cluster::{FeedPage, FeedReply, LEADER_CHECK_INTERVAL, LeaderRead, NodeError, ReadReply, RecordOut};
 use anabranch_types::{ConsumerName, Counter, RequestId, StreamArn, Tags};
 use futures::future::join;
@@ -53,7 +52,7 @@ fn fed(reads: Arc<ScriptedReads>, alter: fn(FeedReply) -> Option<FeedReply>) -> 
 
 /// The subscriptions [`FIRST`] and [`SECOND`] of two consumers, after record 1.
 async fn subscribers(reads: &Arc<ScriptedReads>) -> (World, [Box<dyn Subscription>; 2]) {
-    let mut world = World::over(FEATURE_LEVEL, reads.clone());
+    let mut world = World::over(reads.clone());
     world.active("orders", 1);
     let mut subscriptions = Vec::new();
     for (request_id, name) in [(FIRST, "audit"), (SECOND, "billing")] {
@@ -154,7 +153,7 @@ async fn a_heartbeat_needs_the_leaders_confirmation_and_a_join_wakes_its_poll() 
 #[tokio::test(start_paused = true)]
 async fn a_follow_call_passes_a_barrier_of_its_own_and_then_uses_the_feed() {
     let reads = fed(shard(None), Some);
-    let mut world = World::over(FEATURE_LEVEL, reads.clone());
+    let mut world = World::over(reads.clone());
     world.active("orders", 1);
     let mut pages = world.follow("orders").await;
     for index in 1..=3 {

@@ -2,7 +2,6 @@
 
 use super::world::{START, ScriptedReads, World, context};
 use anabranch_api::{ErrorCode, FollowPage, FollowPages, GetRecords, IteratorStart, Kinesis};
-use anabranch_catalog::FEATURE_LEVEL;
 use anabranch_cluster::{Attempt, Cause, NodeError, ReadReply, ReadRequest, RecordOut};
 use anabranch_limiter::Bucket;
 use anabranch_runtime::{Grant, MemoryBudget, response_cost};
@@ -24,7 +23,7 @@ fn record(request: &ReadRequest, bytes: usize) -> Result<ReadReply, NodeError> {
 }
 
 fn world(reads: &Arc<ScriptedReads>) -> (World, MemoryBudget) {
-    let mut world = World::over(FEATURE_LEVEL, reads.clone());
+    let mut world = World::over(reads.clone());
     let memory = MemoryBudget::new(96 * MIB);
     world.gateway.options_mut().memory = memory.clone();
     world.active("orders", 1);

@@ -3,7 +3,7 @@
 use super::world::{FakeStorage, World, context, named};
 use crate::GatewayOptions;
 use anabranch_api::{ApiError, ErrorCode, Kinesis, Numbering, PutEntry, PutRecords, RequestContext};
-use anabranch_catalog::{FEATURE_LEVEL, IDEMPOTENCE_LEVEL, ReshardStep, SetDistribution, UpdateStreamMode};
+use anabranch_catalog::{ReshardStep, SetDistribution, UpdateStreamMode};
 use anabranch_types::{
     HashKey, IDEMPOTENCE_WINDOW_MAX, PartitionKey, RecordDistribution, RequestId, ShardId, StreamMode, StreamUid,
     WriterId,
@@ -87,15 +87,6 @@ async fn a_writer_has_other_identities_in_another_stream() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn records_have_no_identities_until_every_node_knows_them() {
-    let mut world = World::of_level(IDEMPOTENCE_LEVEL - 1);
-    let uid = world.active("orders", 1).stream.uid;
-    reshard(&mut world, uid, split(0, MIDDLE));
-    put(&world, "orders", 1, &[1]).await.expect("stored");
-    assert!(world.storage.receipts.lock().is_empty() && world.storage.lookups.lock().is_empty());
-}
-
-#[tokio::test(start_paused = true)]
 async fn the_shards_of_the_former_distribution_are_queried_only_within_the_window() {
     let mut world = World::new();
     let stream = world.active("orders", 2).stream.clone();
@@ -113,7 +104,7 @@ async fn the_shards_of_the_former_distribution_are_queried_only_within_the_windo
 /// Makes a stream `AUTO` without the gateway's knowledge, and fences the group of its first shard.
 fn missed_change(shards: u32) -> World {
     let storage = Arc::new(FakeStorage::default());
-    let mut world = World::of_groups(4, FEATURE_LEVEL, Arc::clone(&storage) as _, GatewayOptions::default());
+    let mut world = World::of_groups(4, Arc::clone(&storage) as _, GatewayOptions::default());
     world.storage = storage;
     let map = world.active("orders", shards);
     let (uid, now, mode, request) = (map.stream.uid, map.stream.created, StreamMode::OnDemand, RequestId(71));

@@ -3,7 +3,7 @@
 use super::world::{FakeStorage, World, context, named};
 use crate::GatewayOptions;
 use anabranch_api::{ErrorCode, Kinesis, Numbering, PutEntry, PutRecords, RequestContext};
-use anabranch_catalog::{FEATURE_LEVEL, ReshardStep, StreamMap};
+use anabranch_catalog::{ReshardStep, StreamMap};
 use anabranch_types::{HashKey, PartitionKey, RequestId, ShardId, WriterId};
 use futures::future::join_all;
 use futures::join;
@@ -77,7 +77,7 @@ async fn calls_that_arrive_during_a_put_share_the_next_and_keep_their_identities
 /// A stream in two groups, of which the first takes `put_time`. Also returns a hash key in each shard of the second.
 fn world_with_a_slow_group(put_time: Duration) -> (World, Vec<HashKey>) {
     let storage = Arc::new(FakeStorage::default());
-    let mut world = World::of_groups(2, FEATURE_LEVEL, Arc::clone(&storage) as _, GatewayOptions::default());
+    let mut world = World::of_groups(2, Arc::clone(&storage) as _, GatewayOptions::default());
     world.storage = storage;
     let map = world.active("orders", 64);
     let slow = map.shards()[0].group;

@@ -5,7 +5,6 @@ use anabranch_api::{
     DisableEnhancedMonitoring, EnableEnhancedMonitoring, ErrorCode, IteratorStart, Kinesis, PutEntry, PutRecord,
     RequestContext,
 };
-use anabranch_catalog::FEATURE_LEVEL;
 use anabranch_cluster::{NodeError, ReadReply, RecordOut};
 use anabranch_types::{PartitionKey, RequestId, ShardMetric, ShardMetrics, Timestamp};
 use bytes::Bytes;
@@ -98,7 +97,7 @@ async fn successful_and_throttled_reads_are_counted() {
         let throttled = NodeError::Throttled { bucket: ScriptedReads::BUCKET, retry_after: Duration::from_secs(1) };
         (Duration::ZERO, if nth == 1 { Err(throttled) } else { Ok(reply) })
     });
-    let mut world = World::over(FEATURE_LEVEL, reads);
+    let mut world = World::over(reads);
     world.active("orders", 1);
     enable(&world, 1, ShardMetrics::ALL).await.expect("active");
     let iterator = world.iterator("orders", IteratorStart::Latest).await.expect("a place");
@@ -130,7 +129,7 @@ async fn iterator_age_reports_the_slowest_recent_reader() {
             }),
         )
     });
-    let mut world = World::over(FEATURE_LEVEL, reads);
+    let mut world = World::over(reads);
     world.active("orders", 1);
     let age = ShardMetrics::from_iter([ShardMetric::IteratorAgeMilliseconds]);
     enable(&world, 1, age).await.expect("active");
@@ -142,15 +141,4 @@ async fn iterator_age_reports_the_slowest_recent_reader() {
     assert_eq!(shown(&world), Vec::<String>::new());
     world.read(&iterator).await.expect("it is at the tip");
     assert_eq!(shown(&world), [sample("iterator_age_seconds", "0")]);
-}
-
-#[tokio::test(start_paused = true)]
-async fn enhanced_monitoring_needs_every_node_to_support_it() {
-    let mut world = World::of_level(6);
-    world.active("orders", 1);
-    assert_eq!(enable(&world, 1, ShardMetrics::ALL).await, Err(ErrorCode::ServiceUnavailable));
-    let mut world = World::new();
-    assert_eq!(enable(&world, 1, ShardMetrics::ALL).await, Err(ErrorCode::ResourceNotFound));
-    world.create("orders", 1);
-    assert_eq!(enable(&world, 2, ShardMetrics::ALL).await, Err(ErrorCode::ResourceInUse));
 }

@@ -190,14 +190,3 @@ async fn an_account_without_a_commitment_has_no_warm_streams() {
     harness.commit().await;
     harness.warm(6, "orders", 5).await.expect("committed");
 }
-
-#[tokio::test(start_paused = true)]
-async fn a_cluster_with_an_older_node_has_provisioned_streams_only() {
-    let harness = Harness::at_level(6);
-    harness.create("orders").await;
-    let below = messages::cluster_below_level();
-    assert_eq!(harness.gateway.create_stream(&call(1), on_demand("new", None)).await, Err(below.clone()));
-    assert_eq!(harness.turn(2, "orders", StreamMode::OnDemand, None).await, Err(below.clone()));
-    assert_eq!(harness.warm(3, "orders", 5).await, Err(below));
-    assert_eq!(harness.leader.proposals(), 0);
-}

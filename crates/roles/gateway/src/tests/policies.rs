@@ -3,7 +3,6 @@
 use super::leader::{Harness, call};
 use super::world::named;
 use anabranch_api::*;
-use anabranch_catalog::FEATURE_LEVEL;
 use anabranch_types::{AccountId, ConsumerName, Tags};
 
 const STREAM: &str = "arn:aws:kinesis:eu-west-1:000000000000:stream/orders";
@@ -61,18 +60,6 @@ async fn a_policy_is_returned_verbatim_until_it_is_deleted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_condition_that_older_nodes_cannot_parse_waits_for_the_end_of_the_upgrade() {
-    let plain = policy(STREAM, "kinesis:PutRecord");
-    let extended = plain.replace("}]", r#", "Condition": {"ForAnyValue:StringLike": {"aws:username": "a*"}}}]"#);
-    for (level, is_accepted) in [(16, false), (FEATURE_LEVEL, true)] {
-        let harness = Harness::at_level(level);
-        harness.create("orders").await;
-        harness.put(1, STREAM, &plain).await.expect("a policy");
-        assert_eq!(harness.put(2, STREAM, &extended).await.is_ok(), is_accepted);
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn an_invalid_policy_is_rejected_and_changes_nothing() {
     let harness = Harness::new();
     harness.create("orders").await;
@@ -113,13 +100,4 @@ async fn policy_calls_on_missing_resources_fail_as_not_found() {
     let channel = "arn:aws:kinesis:eu-west-1:000000000000:channel/orders";
     let error = harness.put(4, channel, &policy(channel, "kinesis:PutRecord")).await.expect_err("there are none");
     assert_eq!(error.code, ErrorCode::ResourceNotFound);
-}
-
-#[tokio::test(start_paused = true)]
-async fn policies_need_every_node_to_support_them() {
-    let harness = Harness::at_level(6);
-    harness.create("orders").await;
-    let error = harness.put(1, STREAM, &policy(STREAM, "kinesis:PutRecord")).await.expect_err("of level 7");
-    assert_eq!(error.code, ErrorCode::ServiceUnavailable);
-    assert_eq!(harness.policy(STREAM).await.as_deref(), Ok("{}"));
 }

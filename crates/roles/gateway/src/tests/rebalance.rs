@@ -33,11 +33,3 @@ async fn an_on_demand_stream_is_rebalanced_once_there_is_a_new_group() {
     let again = world.gateway.rebalance_stream(&call(4), orders()).await;
     assert_eq!(again.map_err(|error| error.code), Err(ErrorCode::ResourceInUse));
 }
-
-#[tokio::test(start_paused = true)]
-async fn a_rebalance_needs_feature_level_11() {
-    let mut world = World::of_level(10);
-    world.active("orders", 8);
-    let rejected = world.gateway.rebalance_stream(&call(1), orders()).await;
-    assert_eq!(rejected.map_err(|error| error.code), Err(ErrorCode::ServiceUnavailable));
-}

@@ -1,12 +1,11 @@
 //! The maximum record size.
 
-use super::leader::{Harness, call, create_stream};
+use super::leader::{Harness, call};
 use super::world::{World, context, named};
 use anabranch_api::{
-    ApiError, CreateStream, DescribeStreamSummary, ErrorCode, Kinesis, PutEntry, PutRecord, PutRecords, RequestContext,
+    ApiError, DescribeStreamSummary, ErrorCode, Kinesis, PutEntry, PutRecord, PutRecords, RequestContext,
     UpdateMaxRecordSize,
 };
-use anabranch_cluster::NodeError;
 use anabranch_types::{AccountId, PartitionKey, RequestId};
 use bytes::Bytes;
 
@@ -64,28 +63,6 @@ async fn invalid_record_size_changes_are_rejected() {
         let text = format!("MaxRecordSizeInKiB {kib} is not between 1024 and 10240.");
         assert_eq!(code(resize(&world, 3, kib).await), Err((ErrorCode::InvalidArgument, text)));
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn below_level_18_a_second_command_sets_the_record_size_of_a_new_stream() {
-    let harness = Harness::at_level(17);
-    let request = CreateStream { max_record_kib: 10_240, ..create_stream("orders") };
-    harness.leader.fail(NodeError::unavailable("no leader"));
-    let error =
-        harness.gateway.create_stream(&call(1), request.clone()).await.expect_err("created, but without its size");
-    assert_eq!(error.code, ErrorCode::ServiceUnavailable);
-    let size = async || {
-        let summary = DescribeStreamSummary { stream: named("orders") };
-        harness.gateway.describe_stream_summary(&context(), summary).await.expect("a stream").max_record_kib
-    };
-    assert_eq!(size().await, 1_024);
-    harness.gateway.create_stream(&call(1), request).await.expect("completed by the same call");
-    assert_eq!(size().await, 10_240);
-
-    let older = Harness::at_level(5);
-    let request = CreateStream { max_record_kib: 2_048, ..create_stream("orders") };
-    let error = older.gateway.create_stream(&call(1), request).await.expect_err("of level 6");
-    assert_eq!(error.code, ErrorCode::ServiceUnavailable);
 }
 
 #[tokio::test(start_paused = true)]

@@ -6,7 +6,7 @@ use anabranch_api::{
     ApiError, ErrorCode, GetRecords, GetRecordsOutput, GetShardIterator, IteratorStart, Kinesis, PutEntry, PutRecords,
     PutRecordsOutput, PutResult, ShardIterator,
 };
-use anabranch_catalog::{FEATURE_LEVEL, ReshardStep};
+use anabranch_catalog::ReshardStep;
 use anabranch_cluster::ReadReply;
 use anabranch_types::{HashKey, PartitionKey, RequestId, ShardId, StreamUid};
 use bytes::Bytes;
@@ -108,7 +108,7 @@ async fn records_that_wait_too_long_fail_alone() {
 fn without_room_for_silent_groups() -> World {
     let storage = Arc::new(FakeStorage::default());
     let options = GatewayOptions { group_bytes_max: 0, ..GatewayOptions::default() };
-    World { storage: Arc::clone(&storage), ..World::of_groups(2, FEATURE_LEVEL, storage, options) }
+    World { storage: Arc::clone(&storage), ..World::of_groups(2, storage, options) }
 }
 
 /// Puts `keys`, then `later` two seconds afterwards. Returns the result of the second put.
@@ -157,7 +157,7 @@ async fn a_reader_whose_shard_ends_while_it_waits_does_not_wait_a_second_time() 
         };
         (seal_delay, Ok(reply))
     });
-    let mut world = World::over(FEATURE_LEVEL, storage);
+    let mut world = World::over(storage);
     world.active("orders", 1);
     let mut pages = world.follow("orders").await;
     assert!(pages.try_next().await.expect("no error").expect("the first page").child_shards.is_empty());

@@ -3,7 +3,7 @@
 use super::leader::{Harness, call};
 use super::world::{START, named};
 use anabranch_api::{ApiError, ErrorCode, Kinesis, UpdateShardCount};
-use anabranch_catalog::{ActivateStream, CreateStream, FEATURE_LEVEL, ScalingRules};
+use anabranch_catalog::{ActivateStream, CreateStream, ScalingRules};
 use anabranch_types::{AccountId, RequestId, StreamName};
 use std::num::NonZeroU32;
 
@@ -12,8 +12,8 @@ fn number(count: u32) -> NonZeroU32 {
 }
 
 /// A gateway with `rules`, and a stream `orders` of four shards.
-fn with_orders(level: u16, rules: ScalingRules) -> Harness {
-    let mut harness = Harness::at_level(level);
+fn with_orders(rules: ScalingRules) -> Harness {
+    let mut harness = Harness::new();
     harness.gateway.options_mut().scaling = rules;
     let create = CreateStream {
         account: AccountId::DEFAULT,
@@ -45,7 +45,7 @@ const BELOW_HALF: &str = "UpdateShardCount cannot scale down below half your cur
 
 #[tokio::test(start_paused = true)]
 async fn a_stream_is_at_most_doubled_and_at_most_halved() {
-    let harness = with_orders(FEATURE_LEVEL, ScalingRules::AWS);
+    let harness = with_orders(ScalingRules::AWS);
     assert_eq!(scale(&harness, 9).await, rejected(ABOVE_DOUBLE));
     assert_eq!(scale(&harness, 1).await, rejected(BELOW_HALF));
     assert_eq!(scale(&harness, 10_001).await.map_err(|error| error.code), Err(ErrorCode::LimitExceeded));
@@ -54,7 +54,7 @@ async fn a_stream_is_at_most_doubled_and_at_most_halved() {
 
 #[tokio::test(start_paused = true)]
 async fn an_error_under_custom_limits_states_those_limits() {
-    let harness = with_orders(FEATURE_LEVEL, ScalingRules { growth_max: 3, shrinking_max: 3, ..ScalingRules::AWS });
+    let harness = with_orders(ScalingRules { growth_max: 3, shrinking_max: 3, ..ScalingRules::AWS });
     let above = "UpdateShardCount cannot scale up over 3 times your current open shard count. Current open shard \
                  count: 4 Target shard count: 13";
     assert_eq!(scale(&harness, 13).await, rejected(above));
@@ -66,13 +66,6 @@ async fn an_error_under_custom_limits_states_those_limits() {
 
 #[tokio::test(start_paused = true)]
 async fn without_rules_a_stream_is_brought_to_any_count() {
-    assert_eq!(scale(&with_orders(FEATURE_LEVEL, ScalingRules::NONE), 10_001).await, Ok(10_001));
-    assert_eq!(scale(&with_orders(FEATURE_LEVEL, ScalingRules::NONE), 1).await, Ok(1));
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_cluster_with_an_older_node_keeps_the_rules_of_aws() {
-    let harness = with_orders(6, ScalingRules::NONE);
-    assert_eq!(scale(&harness, 9).await, rejected(ABOVE_DOUBLE));
-    assert_eq!(scale(&harness, 1).await, rejected(BELOW_HALF));
+    assert_eq!(scale(&with_orders(ScalingRules::NONE), 10_001).await, Ok(10_001));
+    assert_eq!(scale(&with_orders(ScalingRules::NONE), 1).await, Ok(1));
 }

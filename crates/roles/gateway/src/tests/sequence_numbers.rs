@@ -2,7 +2,6 @@
 
 use super::world::{ScriptedReads, World, context, named};
 use anabranch_api::{ErrorCode, IteratorStart, Kinesis, PutEntry, PutRecord};
-use anabranch_catalog::FEATURE_LEVEL;
 use anabranch_types::{Counter, PartitionKey, SequenceNumber, ShardEpoch, ShardId};
 use bytes::Bytes;
 use std::time::Duration;
@@ -37,7 +36,7 @@ async fn put_after(world: &World, above: SequenceNumber) -> Result<(), ErrorCode
 
 #[tokio::test(start_paused = true)]
 async fn a_number_from_the_far_future_is_genuine_if_the_shard_has_such_a_record() {
-    let mut world = World::over(FEATURE_LEVEL, ScriptedReads::scripted(|_, _| unreachable!("nothing reads")));
+    let mut world = World::over(ScriptedReads::scripted(|_, _| unreachable!("nothing reads")));
     let epoch = world.active("orders", 1).shards()[0].epoch();
     let (written, then) = (Counter::new(0, 6, 0), ScriptedReads::SKEWED);
     let later = then.plus(Duration::from_secs(1));

@@ -5,10 +5,8 @@ use anabranch_api::{
     ApiError, ErrorCode, IteratorStart, Kinesis, RegisterStreamConsumer, RequestContext, SubscribeToShard,
     Subscription, messages,
 };
-use anabranch_catalog::{
-    BeginReshard, CONTINUATION_LEVEL, CommitReshard, Ending, FEATURE_LEVEL, ReshardStep, SealParents,
-};
-use anabranch_cluster::{ClusterView, NodeError, ReadReply, ReadRequest, RecordOut};
+use anabranch_catalog::{BeginReshard, CommitReshard, Ending, ReshardStep, SealParents};
+use anabranch_cluster::{NodeError, ReadReply, ReadRequest, RecordOut};
 use anabranch_types::*;
 use bytes::Bytes;
 use std::sync::Arc;
@@ -27,7 +25,7 @@ fn call(id: u128) -> RequestContext {
 
 /// A stream of one shard with a consumer.
 async fn subscribed(reads: Arc<ScriptedReads>) -> Subscribed {
-    let mut world = World::over(FEATURE_LEVEL, reads);
+    let mut world = World::over(reads);
     world.active("orders", 1);
     let stream = StreamArn::parse("arn:aws:kinesis:eu-west-1:000000000000:stream/orders").expect("an arn");
     let request =
@@ -128,19 +126,6 @@ async fn a_number_beyond_the_tip_is_not_passed_on_as_a_continuation() {
     let lost = SequenceNumber { counter: counter(500), ..at_tip.expect("the shard is open") };
     let mut resumed = subscribed.open(IteratorStart::AfterSequenceNumber(lost)).await.expect("a number of this shard");
     assert_eq!(subscribed.told(&mut resumed).await.1, at_tip);
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_continuation_for_older_nodes_carries_the_time_of_the_shard() {
-    // A node whose clock is 26 hours ahead must not issue a continuation that other nodes reject.
-    let reads = ScriptedReads::scripted(|_, request| (request.wait_max, Ok(nothing(request))));
-    let subscribed = subscribed(reads).await;
-    let view = &subscribed.world.gateway.view;
-    view.publish(ClusterView { feature_level: CONTINUATION_LEVEL - 1, ..ClusterView::clone(&view.load()) });
-    subscribed.world.pass(Duration::from_secs(60)).await;
-    let mut subscription = subscribed.open(IteratorStart::Latest).await.expect("a consumer and a shard");
-    let continuation = subscribed.told(&mut subscription).await.1.expect("the shard is open");
-    assert_eq!(continuation.arrival_s, continuation.epoch.created_s);
 }
 
 #[tokio::test(start_paused = true)]

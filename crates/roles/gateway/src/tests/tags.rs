@@ -181,17 +181,6 @@ async fn consumer_tags_follow_the_rules_of_stream_tags() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn consumer_tags_need_every_node_to_support_them() {
-    let harness = Harness::at_level(6);
-    harness.create("orders").await;
-    assert_eq!(harness.register(1, tags(&[("team", "a")])).await, Err(messages::cluster_below_level()));
-    let arn = harness.register(2, Tags::new()).await.expect("consumers are of level 6");
-    let error = harness.tag_consumer(3, &arn, tags(&[("team", "a")])).await.expect_err("of level 7");
-    assert_eq!(error.code, ErrorCode::ServiceUnavailable);
-    assert_eq!(harness.tags_of_consumer(&arn).await, Ok(Tags::new()), "there is nothing to wait for");
-}
-
-#[tokio::test(start_paused = true)]
 async fn other_resources_are_not_found() {
     let harness = Harness::new();
     let account = AccountId::DEFAULT;
@@ -298,38 +287,6 @@ async fn a_creation_with_settings_is_one_command_in_both_modes() {
         let map = harness.gateway.view.load().map.streams().next().cloned().expect("a stream");
         assert_eq!((map.mode(), map.stream.max_record_bytes), (mode, 2 << 20));
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn below_level_18_a_creation_that_failed_half_way_is_completed_by_the_same_call() {
-    let harness = Harness::at_level(17);
-    let request = CreateStream { tags: tags(&[("team", "a")]), ..create_stream("orders") };
-    harness.leader.fail(NodeError::unavailable("no leader"));
-    let error = harness.gateway.create_stream(&call(1), request.clone()).await.expect_err("not tagged");
-    assert_eq!(error.code, ErrorCode::ServiceUnavailable);
-    assert_eq!(harness.tags("orders").await, Tags::new());
-    harness.gateway.create_stream(&call(1), request.clone()).await.expect("created by this call");
-    assert_eq!(harness.tags("orders").await, tags(&[("team", "a")]));
-
-    harness.add(2, "orders", tags(&[("team", "b")])).await.expect("tagged");
-    harness.gateway.create_stream(&call(1), request).await.expect("created by this call");
-    assert_eq!(harness.tags("orders").await, tags(&[("team", "b")]), "what came later stays");
-}
-
-#[tokio::test(start_paused = true)]
-async fn tags_need_every_node_to_support_them() {
-    let harness = Harness::at_level(5);
-    let request = CreateStream { tags: tags(&[("team", "a")]), ..create_stream("orders") };
-    let error = harness.gateway.create_stream(&call(1), request).await.expect_err("of level 6");
-    assert_eq!(error.code, ErrorCode::ServiceUnavailable);
-    assert!(error.message.contains("feature level 5, the command needs level 6"), "{error}");
-    assert!(harness.pages("orders", None).await.is_err(), "no stream is created without its tags");
-    harness.create("orders").await;
-    let error = harness.add(2, "orders", tags(&[("team", "a")])).await.expect_err("of level 6");
-    assert_eq!(error.code, ErrorCode::ServiceUnavailable);
-    let error = harness.remove(3, "orders", &["team"]).await.expect_err("of level 6");
-    assert_eq!(error.code, ErrorCode::ServiceUnavailable);
-    assert_eq!(harness.tags("orders").await, Tags::new(), "there is nothing to wait for");
 }
 
 #[tokio::test(start_paused = true)]

@@ -60,26 +60,17 @@ pub fn named(name: &str) -> StreamSelector {
 impl World {
     /// A cluster bootstrapped at [`START`]. Requires a runtime with paused time.
     pub fn new() -> Self {
-        World::of_level(FEATURE_LEVEL)
-    }
-
-    pub fn of_level(feature_level: u16) -> Self {
         let storage = Arc::new(FakeStorage::default());
-        World { storage: Arc::clone(&storage), ..World::over(feature_level, storage) }
+        World { storage: Arc::clone(&storage), ..World::over(storage) }
     }
 
     /// A cluster over the test's own storage.
-    pub fn over(feature_level: u16, storage: Arc<dyn StorageNode>) -> Self {
-        World::of_groups(1, feature_level, storage, GatewayOptions::default())
+    pub fn over(storage: Arc<dyn StorageNode>) -> Self {
+        World::of_groups(1, storage, GatewayOptions::default())
     }
 
     /// A cluster with the given number of data groups and gateway options.
-    pub fn of_groups(
-        data_groups: u32,
-        feature_level: u16,
-        storage: Arc<dyn StorageNode>,
-        options: GatewayOptions,
-    ) -> Self {
+    pub fn of_groups(data_groups: u32, storage: Arc<dyn StorageNode>, options: GatewayOptions) -> Self {
         let env = Env::simulated(START, 1);
         let view = ViewWatch::new(ClusterView { map: Arc::default(), keys: None, feature_level: 0 });
         let router = Router::new(BTreeMap::from([(NodeId(1), storage)]), env.clone());
@@ -91,7 +82,7 @@ impl World {
             node: NodeId(1),
             incarnation: Incarnation(11),
             addresses: NodeAddresses::new("10.0.0.1:4600", "10.0.0.1:4567").expect("valid"),
-            feature_level,
+            feature_level: FEATURE_LEVEL,
             data_groups,
             token_secret: TokenSecret::new([1; 32]),
             now: START,

@@ -4,7 +4,7 @@
 
 use crate::metadata::MetadataService;
 use crate::propose::propose;
-use anabranch_catalog::{CommandKind, RUNNING_TIME_LEVEL, RemoveShards, StreamMap};
+use anabranch_catalog::{RemoveShards, StreamMap};
 use anabranch_types::{GroupId, Timestamp};
 use std::time::Duration;
 
@@ -27,19 +27,14 @@ pub(crate) async fn run(service: MetadataService) {
 async fn forget_expired(service: &MetadataService) {
     let metadata = &service.metadata;
     let view = metadata.view.load();
-    if !metadata.group.is_leader() || view.feature_level < CommandKind::RemoveShards.level() {
+    if !metadata.group.is_leader() {
         return;
     }
 
     // Do not trust the local clock: a shard removed from the catalog can no longer be read.
     let Some(agreed) = service.router.agreed_time(GroupId::METADATA).await else { return };
     for map in view.map.streams() {
-        let now = if view.feature_level < RUNNING_TIME_LEVEL {
-            agreed.proven
-        } else {
-            passed(service, map, agreed.now).await
-        };
-        let Some(now) = now else { continue };
+        let Some(now) = passed(service, map, agreed.now).await else { continue };
         let mut shards = map.expired_shards(now);
         shards.truncate(SHARDS_MAX);
         if shards.is_empty() {

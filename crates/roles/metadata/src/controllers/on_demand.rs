@@ -7,7 +7,7 @@
 use crate::metadata::{Metadata, MetadataService};
 use crate::metrics;
 use crate::propose::propose;
-use anabranch_catalog::{BeginReshard, BeginReshardError, CommandKind, ReshardStep, StreamMap, StreamStatus};
+use anabranch_catalog::{BeginReshard, BeginReshardError, ReshardStep, StreamMap, StreamStatus};
 use anabranch_cluster::{collect_loads, shards_with_loads};
 use anabranch_limiter::{HotKey, ShardBounds, ShardChange, plan};
 use anabranch_types::limits::ON_DEMAND_SHARDS_MAX;
@@ -120,9 +120,7 @@ fn may_propose(metadata: &Metadata, map: &StreamMap) -> bool {
     }
 
     // New shards need disk space, like those that clients request.
-    view.feature_level >= CommandKind::BeginReshard.level()
-        && metadata.writable.check().is_ok()
-        && metadata.group.check_space().is_ok()
+    metadata.writable.check().is_ok() && metadata.group.check_space().is_ok()
 }
 
 async fn begin(service: &MetadataService, map: &StreamMap, reshapes: &[ShardChange], history: &mut History) {

@@ -5,7 +5,7 @@
 
 use crate::metadata::MetadataService;
 use crate::propose::propose;
-use anabranch_catalog::{CommandKind, FinishDrop, MarkAgedGroup, SetUnavailableGroups};
+use anabranch_catalog::{FinishDrop, MarkAgedGroup, SetUnavailableGroups};
 use anabranch_cluster::{MetadataNode, NodeError};
 use anabranch_types::{GroupId, Monotonic};
 use futures::future::join_all;
@@ -19,8 +19,7 @@ pub(crate) async fn run(service: MetadataService) {
     let metadata = &service.metadata;
     let mut polls = metadata.observations.subscribe();
     while polls.changed().await.is_ok() {
-        let is_supported = metadata.view.load().feature_level >= CommandKind::SetUnavailableGroups.level();
-        if is_supported && metadata.group.is_leader() {
+        if metadata.group.is_leader() {
             record_unavailable(&service).await;
             drop_deleted(&service).await;
             record_aged(&service).await;
@@ -46,9 +45,6 @@ async fn record_unavailable(service: &MetadataService) {
 
 async fn record_aged(service: &MetadataService) {
     let metadata = &service.metadata;
-    if metadata.view.load().feature_level < CommandKind::MarkAgedGroup.level() {
-        return;
-    }
     let groups = metadata.observations.borrow().newly_aged.clone();
     for group in groups {
         match propose(&metadata.group, &MarkAgedGroup { group }).await {

@@ -8,9 +8,9 @@ use crate::metadata::{Metadata, MetadataService};
 use crate::metrics;
 use crate::propose::propose;
 use anabranch_catalog::{
-    AddReplica, Balancer, BeginSplit, CommandKind, CreateCoordinationGroup, CreateGroup, DemoteReplica, MoveReplica,
-    PlanTime, PromoteReplica, RemoveNode, RemoveReplica, ReplicaState, RetireGroup, SPLITS_LEVEL, SetNodeState,
-    ShardMap, Step, Usage, coordination_step, shards_to_split,
+    AddReplica, Balancer, BeginSplit, CreateCoordinationGroup, CreateGroup, DemoteReplica, MoveReplica, PlanTime,
+    PromoteReplica, RemoveNode, RemoveReplica, ReplicaState, RetireGroup, SetNodeState, ShardMap, Step, Usage,
+    coordination_step, shards_to_split,
 };
 use anabranch_cluster::{ClusterView, NodeError};
 use anabranch_consensus::{GroupStatus, Progress};
@@ -100,7 +100,7 @@ impl Controller {
         let steps = self.balancer.plan(&view.map, &down, usage, &diagnosis, &leaders, time);
 
         for step in coordination_step(&view.map, &down, usage).into_iter().chain(steps) {
-            let Some(step) = at_level(step, view, &down) else { continue };
+            let step = step.demoting_first(&view.map, &down);
             if self.waits_for_notice(&step, &view.map, &down, now) {
                 continue;
             }
@@ -131,22 +131,6 @@ impl Controller {
         let Some(removed) = map.group(GroupId::METADATA).and_then(|group| group.replica(replica)) else { return false };
         !down.contains_key(&removed.node)
             && self.leaving_since.get(&removed.node).is_some_and(|since| now < *since + LEAVE_NOTICE)
-    }
-}
-
-/// The form of `step` that the cluster's feature level allows, if any.
-fn at_level(step: Step, view: &ClusterView, down: &BTreeMap<NodeId, Duration>) -> Option<Step> {
-    let allows = |kind: CommandKind| view.feature_level >= kind.level();
-    match step {
-        Step::RemoveReplica { .. } if allows(CommandKind::DemoteReplica) => Some(step.demoting_first(&view.map, down)),
-        // Older builds can only add a replica. The group then has one too many, and loses that of its most loaded node.
-        Step::MoveReplica { group, node, .. } if !allows(CommandKind::MoveReplica) => {
-            Some(Step::AddReplica { group, node })
-        }
-        Step::DemoteReplica { .. } => allows(CommandKind::DemoteReplica).then_some(step),
-        Step::CreateGroup { .. } => allows(CommandKind::CreateGroup).then_some(step),
-        Step::SplitGroup { .. } | Step::RetireGroup { .. } => (view.feature_level >= SPLITS_LEVEL).then_some(step),
-        _ => Some(step),
     }
 }
 

@@ -6,9 +6,7 @@
 use crate::controllers::placement::{Downtimes, down_for};
 use crate::metadata::{Metadata, MetadataService};
 use crate::metrics;
-use anabranch_catalog::{
-    AGED_LOG_INDEX, Diagnosis, Group, NodeState, REPAIR_LEVEL, Replica, ReplicaCondition, ShardMap, Step,
-};
+use anabranch_catalog::{AGED_LOG_INDEX, Diagnosis, Group, NodeState, Replica, ReplicaCondition, ShardMap, Step};
 use anabranch_cluster::{ClusterView, GroupReport, confirmed_leader, leaders_of};
 use anabranch_types::{GroupId, Monotonic, NodeId, ReplicaId, is_majority};
 use futures::future::join_all;
@@ -114,9 +112,6 @@ impl Outages {
         down: &BTreeMap<NodeId, Duration>,
         now: Monotonic,
     ) -> Diagnosis {
-        if view.feature_level < REPAIR_LEVEL {
-            return Diagnosis::default();
-        }
         let observed = metadata.observations.borrow();
         if let Some(after) = metadata.replace_down_after {
             let voting = view.map.groups().flat_map(Group::voters).map(|voter| voter.node).collect();

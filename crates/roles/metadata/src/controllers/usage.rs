@@ -5,7 +5,7 @@
 
 use crate::metadata::MetadataService;
 use crate::propose::propose;
-use anabranch_catalog::{CommandKind, SPLITS_LEVEL, SetBusyGroups, ShardMap, Usage, busy_groups};
+use anabranch_catalog::{SetBusyGroups, ShardMap, Usage, busy_groups};
 use anabranch_cluster::{NodeUsage, UsageDetail, collect_usage, combine_usage};
 use anabranch_types::{Monotonic, NodeId};
 use std::collections::BTreeMap;
@@ -69,7 +69,7 @@ async fn poll(service: &MetadataService, history: &mut History) {
     let view = metadata.view.load();
     let map = &view.map;
     let leads = metadata.group.is_leader();
-    if !leads || view.feature_level < CommandKind::SetBusyGroups.level() || map.streams().next().is_none() {
+    if !leads || map.streams().next().is_none() {
         *history = History::default();
         // The placement controller waits for a usage, so a leader without measurements publishes an empty one.
         let empty = leads.then(Arc::default);
@@ -84,10 +84,8 @@ async fn poll(service: &MetadataService, history: &mut History) {
         return;
     }
 
-    // An older node lists no shards, so its traffic would be missing from their sums.
-    let detail = if view.feature_level >= SPLITS_LEVEL { UsageDetail::Shards } else { UsageDetail::Groups };
     let nodes = map.nodes().map(|node| node.id).collect();
-    let reports = collect_usage(&service.router, nodes, detail, REPORT_TIMEOUT).await;
+    let reports = collect_usage(&service.router, nodes, UsageDetail::Shards, REPORT_TIMEOUT).await;
     let now = metadata.env.clock.monotonic();
     history.record(map, reports, now);
 

@@ -3,9 +3,7 @@
 use super::{RecoveryPlanner, RecoveryRejected, newer};
 use crate::machine::{CatalogStore, applied_in, load};
 use crate::metadata::Metadata;
-use anabranch_catalog::{
-    CATALOG_RECOVERY_LEVEL, Catalog, Command, Node, NoteTierFolders, RecoverCatalog, ShardMap, UpdateNode,
-};
+use anabranch_catalog::{Catalog, Command, LEVEL_MIN, NoteTierFolders, RecoverCatalog, ShardMap, UpdateNode};
 use anabranch_cluster::{CatalogPosition, GroupReport, Survivor};
 use anabranch_consensus::first_term_of;
 use anabranch_store::Store;
@@ -45,7 +43,7 @@ pub struct CatalogPlan {
     pub command: RecoverCatalog,
     /// The groups that need a new node, and then a recovery of their own. No node can join before the catalog runs.
     pub unplaced: Vec<GroupId>,
-    /// Precede the command. They finish a waiting upgrade, and protect the folders in the tier.
+    /// Precede the command. They raise an old cluster to the floor, and protect the folders in the tier.
     preparations: Vec<Bytes>,
     end: LogId,
 }
@@ -108,10 +106,8 @@ impl CatalogRecoverer {
         let command = RecoverCatalog { survivor: self.node, recovery, others };
         command.check(&map)?;
 
-        let older = map.nodes().filter(|node| node.feature_level < CATALOG_RECOVERY_LEVEL).cloned();
-        let upgrades = older.map(|Node { id: node, incarnation, addresses, .. }| {
-            UpdateNode { node, incarnation, addresses, feature_level: CATALOG_RECOVERY_LEVEL }.encode()
-        });
+        let older = map.nodes().filter(|node| node.feature_level < LEVEL_MIN);
+        let upgrades = older.map(|node| UpdateNode::on_behalf_of(node, LEVEL_MIN).encode());
         let streams = survivors.values().flat_map(|survivor| &survivor.tier_folders).copied().collect();
         let preparations = upgrades.chain([NoteTierFolders { streams }.encode()]).collect();
         let feature_level = catalog.cluster().map_or(0, |cluster| cluster.feature_level);
@@ -152,7 +148,7 @@ impl CatalogRecoverer {
 
         for node in planner.map.nodes().map(|node| node.id).filter(|node| !planner.is_lost(*node)) {
             let survivor = survivors.get(&node).ok_or(RecoveryRejected::Silent { group, node })?;
-            if survivor.feature_level < CATALOG_RECOVERY_LEVEL {
+            if survivor.feature_level < LEVEL_MIN {
                 return Err(RecoveryRejected::OlderBuild(node));
             }
             if is_restored && survivor.mark.is_none() {

@@ -140,6 +140,11 @@ impl World {
         self.apply(create).await.uid
     }
 
+    pub async fn delete(&self, name: &str) {
+        let uid = self.catalog.load().map.stream_named(AccountId::DEFAULT, &named(name)).unwrap().stream.uid;
+        self.apply(anabranch_catalog::BeginDeleteStreamByUid { uid }).await;
+    }
+
     /// Registers a second node that does not run.
     pub async fn join(&self) {
         let addresses = NodeAddresses::new("10.0.0.2:4600", "10.0.0.2:4567").unwrap();

@@ -5,8 +5,7 @@
 use super::turns::Turn;
 use crate::error::{corrupt, unknown};
 use crate::hosted_group::HostedGroup;
-use anabranch_catalog::{TABLE_MEMORY_LEVEL, TABLE_WORK_LEVEL};
-use anabranch_cluster::{NodeError, ViewWatch};
+use anabranch_cluster::NodeError;
 use anabranch_consensus::Pipeline;
 use anabranch_coordination::{Claim, Entry, EntryVersion, Executed, Request, State, Unapplied, decode};
 use bytes::Bytes;
@@ -32,9 +31,9 @@ pub(super) struct Batcher(mpsc::Sender<Waiting>);
 
 impl Batcher {
     /// Returns the batcher and the future that proposes its batches.
-    pub fn new(host: Arc<HostedGroup>, view: ViewWatch) -> (Batcher, impl Future<Output = ()>) {
+    pub fn new(host: Arc<HostedGroup>) -> (Batcher, impl Future<Output = ()>) {
         let (sender, queue) = mpsc::channel(QUEUE_MAX);
-        (Batcher(sender), propose_batches(host, view, queue))
+        (Batcher(sender), propose_batches(host, queue))
     }
 
     /// Returns once the request is durable on a majority and applied here. Dropping the future leaves the outcome unknown.
@@ -49,7 +48,7 @@ impl Batcher {
     }
 }
 
-async fn propose_batches(host: Arc<HostedGroup>, view: ViewWatch, mut queue: mpsc::Receiver<Waiting>) {
+async fn propose_batches(host: Arc<HostedGroup>, mut queue: mpsc::Receiver<Waiting>) {
     let mut batches = Batches::default();
     let mut entries = FuturesUnordered::new();
     loop {
@@ -70,7 +69,7 @@ async fn propose_batches(host: Arc<HostedGroup>, view: ViewWatch, mut queue: mps
                 entries.clear();
                 continue;
             };
-            entries.push(commit(&host, &view, batch).map(|()| claims));
+            entries.push(commit(&host, batch).map(|()| claims));
         }
     }
 }
@@ -177,26 +176,21 @@ impl Batches {
 }
 
 /// Proposes the requests that still have a caller as one entry, and holds their turns until it is applied.
-async fn commit(host: &HostedGroup, view: &ViewWatch, mut batch: Vec<Waiting>) {
+async fn commit(host: &HostedGroup, mut batch: Vec<Waiting>) {
     batch.retain(|waiting| !waiting.reply.is_closed());
     if batch.is_empty() {
         return;
     }
     let requests = batch.iter_mut().map(|waiting| std::mem::take(&mut waiting.request)).collect();
     // A caller may have timed out meanwhile.
-    match propose(host, view, requests).await {
+    match propose(host, requests).await {
         Ok(results) => batch.into_iter().zip(results).for_each(|(own, result)| drop(own.reply.send(Ok(Some(result))))),
         Err(error) => batch.into_iter().for_each(|own| drop(own.reply.send(Err(error.clone())))),
     }
 }
 
-async fn propose(host: &HostedGroup, view: &ViewWatch, requests: Vec<Bytes>) -> Result<Vec<Executed>, NodeError> {
-    let version = match view.load().feature_level {
-        TABLE_MEMORY_LEVEL.. => EntryVersion::BoundedMemory,
-        TABLE_WORK_LEVEL.. => EntryVersion::Bounded,
-        _ => EntryVersion::Unbounded,
-    };
-    let entry = Entry::encode(version, host.env().now(), &requests);
+async fn propose(host: &HostedGroup, requests: Vec<Bytes>) -> Result<Vec<Executed>, NodeError> {
+    let entry = Entry::encode(EntryVersion::BoundedMemory, host.env().now(), &requests);
     drop(requests);
     let proposed = host.group().propose(entry).await.map_err(|error| host.propose_failed(error))?;
     let results = if proposed.outcome.len() <= super::INLINE_BYTES {

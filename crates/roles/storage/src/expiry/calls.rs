@@ -1,6 +1,6 @@
 //! Serves the calls of other nodes about expiry.
 
-use super::{HURRIED_COUNT_TIME, QUERY_TIMEOUT, counts_running_time, lap, log, next_tick, proven};
+use super::{HURRIED_COUNT_TIME, QUERY_TIMEOUT, lap, log, next_tick};
 use crate::local_replica::LocalReplica;
 use anabranch_cluster::{AgreedTime, ExpiryCall, ExpiryReply, NodeError, Overdue, WallTimes};
 use anabranch_runtime::{Env, JUMP_TOLERATED};
@@ -96,17 +96,6 @@ async fn confirm(
     let agreed = router.agreed_time(replica.id()).await.unwrap_or(alone);
     let shared = replica.shared();
     let all = BTreeSet::from_iter(shared.state.read().streams().map(|stream| stream.uid));
-
-    if !counts_running_time(replica) {
-        // The group has one clock for all its streams, so nothing expires unless all of them are confirmed.
-        let streams = if all.is_subset(&streams) { all } else { BTreeSet::new() };
-        let now = agreed.now.min(until).minus(agreed.stepped);
-        let found = overdue(&shared.state.read(), |stream| stream.visible_from(now), &streams);
-        if !is_dry_run && !streams.is_empty() {
-            proven::log(replica, now, HURRIED_COUNT_TIME).await?;
-        }
-        return Ok(found);
-    }
 
     let _turn = replica.stopwatch().turn.lock().await;
     let (mut tick, measured) = next_tick(replica, &router).await?;

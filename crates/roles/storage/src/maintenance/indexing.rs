@@ -6,7 +6,6 @@ use crate::error::{corrupt, store_failed};
 use crate::local_replica::LocalReplica;
 use crate::machine::newest_chunk;
 use crate::maintenance::wait_flushed;
-use anabranch_catalog::EXTENTS_LEVEL;
 use anabranch_cluster::NodeError;
 use anabranch_shard::{Bucket, ChunkKey, EnableExtents, IndexBucket, Outcome, ShardNo};
 use anabranch_store::{Store, StoreError};
@@ -18,6 +17,7 @@ const BUCKET_PAUSE: Duration = Duration::from_millis(100);
 
 /// Works whenever this replica leads. Ends once every bucket is indexed.
 pub(crate) async fn run(replica: Arc<LocalReplica>) {
+    replica.env().sleep(replica.options().index_after).await;
     loop {
         let (has_extents, newest) = {
             let shared = replica.shared();
@@ -31,7 +31,7 @@ pub(crate) async fn run(replica: Arc<LocalReplica>) {
         };
         let pause = match step {
             Ok(()) => BUCKET_PAUSE,
-            // The replica does not lead, the cluster is not ready, or a failed read was already logged.
+            // The replica does not lead, or a failed read was already logged.
             Err(error) => {
                 tracing::debug!(group = %replica.id(), %error, "buckets are not indexed now");
                 replica.options().tick_every
@@ -43,9 +43,6 @@ pub(crate) async fn run(replica: Arc<LocalReplica>) {
 
 async fn enable(replica: &LocalReplica) -> Result<(), NodeError> {
     replica.check_leader()?;
-    if !replica.has_level(EXTENTS_LEVEL) {
-        return Err(NodeError::unavailable(format!("the cluster is below feature level {EXTENTS_LEVEL}")));
-    }
     match replica.propose(EnableExtents.encode()).await? {
         Outcome::Indexed { .. } => Ok(()),
         other => Err(NodeError::unavailable(format!("{other:?}"))),

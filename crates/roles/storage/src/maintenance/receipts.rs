@@ -3,7 +3,6 @@
 use crate::config::{FULL_RECEIPT_GROUPS_MAX, StorageOptions};
 use crate::hosted_group::HostedGroup;
 use crate::metrics;
-use anabranch_catalog::IDEMPOTENCE_LEVEL;
 use anabranch_runtime::Env;
 use anabranch_types::GroupId;
 use parking_lot::RwLock;
@@ -16,18 +15,11 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Sets the limit that each group's next puts carry.
 pub(crate) async fn run(groups: Arc<RwLock<BTreeMap<GroupId, Arc<HostedGroup>>>>, env: Env, options: StorageOptions) {
     let mut sizes = BTreeMap::new();
-    // The window starts when the feature level allows receipts. A node that has no catalog yet sees level 0.
-    let mut window_max = Duration::MAX;
     loop {
-        let level = options.view.as_ref().map_or(0, |view| view.load().feature_level);
-        let is_off = (1..IDEMPOTENCE_LEVEL).contains(&level);
-        window_max = if is_off { Duration::ZERO } else { window_max.saturating_add(CHECK_INTERVAL) };
         env.tick(CHECK_INTERVAL).await;
 
         let hosts = groups.read().clone();
-        let size = |(id, host): (&GroupId, &Arc<HostedGroup>)| {
-            Some((*id, export(host, window_max).or(sizes.get(id).copied())?))
-        };
+        let size = |(id, host): (&GroupId, &Arc<HostedGroup>)| Some((*id, export(host).or(sizes.get(id).copied())?));
         sizes = hosts.iter().filter_map(size).collect();
         let limit = fair_limit(sizes.values().copied().collect(), options.receipts.bytes_max);
         hosts.values().for_each(|host| host.puts().limit_receipts(limit));
@@ -35,10 +27,10 @@ pub(crate) async fn run(groups: Arc<RwLock<BTreeMap<GroupId, Arc<HostedGroup>>>>
 }
 
 /// Returns the size of the group's receipts. `None` during an apply, which may be long.
-fn export(host: &HostedGroup, window_max: Duration) -> Option<u64> {
+fn export(host: &HostedGroup) -> Option<u64> {
     let shared = host.shared();
     let state = shared.state.try_read().filter(|state| state.policy().is_some())?;
-    metrics::idempotence_window(host.id().to_string()).set(state.receipt_window(host.env().now()).min(window_max));
+    metrics::idempotence_window(host.id().to_string()).set(state.receipt_window(host.env().now()));
     metrics::receipt_bytes(host.id().to_string()).set(state.receipt_bytes() as f64);
     Some(state.receipt_bytes())
 }

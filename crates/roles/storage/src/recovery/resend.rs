@@ -3,7 +3,7 @@
 use crate::codec;
 use crate::hosted_group::HostedGroup;
 use crate::split;
-use anabranch_catalog::{RoundStage, SPLITS_LEVEL, Shard, ShardMap, StreamMap, StreamStatus};
+use anabranch_catalog::{RoundStage, Shard, ShardMap, StreamMap, StreamStatus};
 use anabranch_cluster::{NewShards, NodeError};
 use anabranch_coordination::{Command, Entry, EntryVersion, Request, encode};
 use anabranch_shard::{
@@ -54,9 +54,7 @@ async fn settle_splits(host: &HostedGroup, map: &ShardMap) -> Result<(), NodeErr
     shards.retain(|(stream, id)| {
         map.stream(*stream).and_then(|stream| stream.shard(*id)).is_some_and(|shard| shard.group != host.id())
     });
-    // Below the level of splits, another group has a shard only if this replica missed a deletion and a restore.
-    let knows_splits = host.has_level(SPLITS_LEVEL);
-    if shards.is_empty() || !knows_splits { Ok(()) } else { split::log(host, &Split::Release { shards }).await }
+    if shards.is_empty() { Ok(()) } else { split::log(host, &Split::Release { shards }).await }
 }
 
 async fn propose_each(host: &HostedGroup, commands: &[Bytes]) -> Result<(), NodeError> {

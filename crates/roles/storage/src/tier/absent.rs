@@ -4,7 +4,7 @@ use super::release::changed_settings;
 use super::{ROUND, TierReplica, live_stream};
 use crate::hosting::Hosting;
 use crate::storage::Storage;
-use anabranch_catalog::{CHECKED_TIER_LEVEL, LeaveTier, ShardMap};
+use anabranch_catalog::{LeaveTier, ShardMap};
 use anabranch_cluster::propose;
 use anabranch_shard::Shard;
 use anabranch_types::{Counter, Timestamp};
@@ -13,8 +13,7 @@ pub(super) async fn run(hosting: &Hosting) {
     hosting.view.wait(|view| view.map.tier().is_some()).await;
     loop {
         let view = hosting.view.load();
-        if view.feature_level >= CHECKED_TIER_LEVEL
-            && view.map.tier_without(hosting.node).is_some()
+        if view.map.tier_without(hosting.node).is_some()
             && let Err(error) = propose(&*hosting.metadata, &LeaveTier { node: hosting.node }).await
         {
             tracing::debug!(%error, "failed to record that this node has no tier; will retry");

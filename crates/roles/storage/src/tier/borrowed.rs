@@ -23,7 +23,7 @@ impl TierObjects {
         let referenced = Referenced { objects: self, shard, row };
         match read {
             TierRead::Headers { first, count } => Ok(pack(&referenced.spans(first, count).await?, &[])),
-            TierRead::Newer => Ok(pack(&referenced.beyond(Counter::ZERO).await?, &[])),
+            TierRead::Retired => Err("this read is retired".to_owned()),
             TierRead::Beyond(last) => Ok(pack(&referenced.beyond(last).await?, &[])),
             TierRead::Pages { number, from } => referenced.part(number, from).await,
         }

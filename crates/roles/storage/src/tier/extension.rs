@@ -8,7 +8,7 @@ use super::status::Activity;
 use super::unused::unused_part;
 use super::verify::confirmed_tier;
 use super::{FETCH_WAIT, Leader, RETRY_AFTER, ROUND, TierReplica};
-use anabranch_catalog::{CHECKED_TIER_LEVEL, ShardMap, TakeGeneration, Tiering};
+use anabranch_catalog::{ShardMap, TakeGeneration, Tiering};
 use anabranch_cluster::{NodeError, PutRequest, ShardKey};
 use anabranch_s3::StoreError;
 use anabranch_shard::{Extension, Shard, ShardSet, TierRow, TierStep};
@@ -45,12 +45,8 @@ fn is_tiered(map: &ShardMap, stream: StreamUid) -> bool {
     map.stream(stream).is_some_and(|own| own.stream.tiering != Tiering::Never)
 }
 
-fn can_extend(replica: TierReplica<'_>) -> bool {
-    replica.view().is_some_and(|view| view.load().feature_level >= CHECKED_TIER_LEVEL)
-}
-
 fn extensible_shards(replica: TierReplica<'_>, map: &ShardMap) -> ShardSet {
-    if !can_extend(replica) || map.active_tier().is_none() {
+    if map.active_tier().is_none() {
         return ShardSet::new();
     }
     replica.shared().state.read().shards().map(|shard| (shard.stream, shard.epoch.shard)).collect()
@@ -76,9 +72,7 @@ pub(crate) fn suspect_restore(replica: TierReplica<'_>) {
 }
 
 pub(super) fn note_conflict(replica: TierReplica<'_>, key: ShardKey) {
-    if can_extend(replica) {
-        replica.unlisted().shards.lock().insert((key.stream, key.shard));
-    }
+    replica.unlisted().shards.lock().insert((key.stream, key.shard));
 }
 
 fn is_holding(replica: TierReplica<'_>) -> bool {

@@ -6,7 +6,7 @@
 use super::status::Activity;
 use super::{ROUND, Tier, TierOptions};
 use crate::hosting::Hosting;
-use anabranch_catalog::{SetTier, TIERING_LEVEL, TierSettings};
+use anabranch_catalog::{SetTier, TierSettings};
 use anabranch_cluster::{ClusterView, propose};
 use std::time::Duration;
 
@@ -14,7 +14,6 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(super) async fn run(hosting: &Hosting, tier: &Tier) {
-    hosting.view.wait(|view| view.feature_level >= TIERING_LEVEL).await;
     let mut probe = Probe { hosting, tier, own_marker: tier.env.random.u128(), is_announced: false };
     loop {
         let probed = marker_of(&hosting.view.load());

@@ -9,7 +9,7 @@ use super::upload::backlog_bytes;
 use super::verify::{Check, check};
 use super::{Leader, ROUND, live_stream};
 use crate::metrics;
-use anabranch_catalog::{CHECKED_TIER_LEVEL, ShardMap};
+use anabranch_catalog::ShardMap;
 use anabranch_cluster::NodeError;
 use anabranch_shard::{GroupState, TierStep};
 use anabranch_types::{Counter, Timestamp};
@@ -127,7 +127,6 @@ async fn check_shard(leader: Leader<'_>, mut lookup: Lookup, end: Counter) -> (L
 }
 
 fn step(leader: Leader<'_>, now: Timestamp, checks: &Checks) -> Option<TierStep> {
-    let has_checked_step = leader.view.load().feature_level >= CHECKED_TIER_LEVEL;
-    let step = checks.step(&leader.replica.shared().state.read(), now, has_checked_step);
+    let step = checks.step(&leader.replica.shared().state.read(), now);
     step.filter(|_| leader.may_release())
 }

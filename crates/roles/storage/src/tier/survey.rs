@@ -6,7 +6,7 @@
 use super::status::Activity;
 use super::{RETRY_AFTER, Tier};
 use crate::hosting::Hosting;
-use anabranch_catalog::{CHECKED_TIER_LEVEL, NoteTierFolders, TierFolder, Tiering};
+use anabranch_catalog::{NoteTierFolders, TierFolder, Tiering};
 use anabranch_cluster::{ViewWatch, propose};
 use anabranch_s3::StoreError;
 use anabranch_shard::tier_folder;
@@ -18,8 +18,7 @@ const PAUSE: Duration = Duration::from_millis(20);
 
 pub(super) async fn run(hosting: &Hosting, tier: &Tier) {
     let view = hosting.view.load();
-    let mut is_due =
-        view.feature_level >= CHECKED_TIER_LEVEL && view.map.tier().is_some() && view.map.nodes().count() == 1;
+    let mut is_due = view.map.tier().is_some() && view.map.nodes().count() == 1;
     drop(view);
     while is_due {
         while !tier.status.is_confirmed() {

@@ -3,8 +3,8 @@
 use crate::plaintext::{apply, create_stream_of, start};
 use crate::world::{FIRST, GROUP, RETENTION, START, STREAM, World, new_shards, read_of, stored};
 use anabranch_catalog::{
-    AbortReshard, BeginReshard, Catalog, CommitReshard, FORGET_SHARDS_LEVEL, RemoveShards, ReshardStep, SealParents,
-    SetLocalRetention, SetTier, SweepTier, TierSettings,
+    AbortReshard, BeginReshard, Catalog, CommitReshard, RemoveShards, ReshardStep, SealParents, SetLocalRetention,
+    SetTier, SweepTier, TierSettings,
 };
 use anabranch_cluster::{ClusterView, NewShards, NodeError, ShardKey, StorageNode, ViewWatch};
 use anabranch_queue::{Batch, Call, Claim, Entry, Kind, QueueKey, ShardProgress};
@@ -108,19 +108,6 @@ async fn a_removed_shard_leaves_after_its_records_and_cannot_be_created_again() 
     node.world.pass(RETENTION).await;
     assert_eq!(node.shards_after_a_tick().await, [1, 2, 3]);
     assert!(node.world.storage.create_shards(GROUP, Arc::new(new_shards())).await.is_err());
-    node.world.crash().await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_shard_that_expired_at_an_earlier_level_leaves_after_the_upgrade() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut node = Resharding::start(dir.path()).await;
-    let removed = node.remove_parent().await;
-    node.view.publish(ClusterView { feature_level: FORGET_SHARDS_LEVEL - 1, ..removed.clone() });
-    node.world.pass(RETENTION).await;
-    assert_eq!(node.shards_after_a_tick().await, [0, 1, 2, 3]);
-    node.view.publish(removed);
-    assert_eq!(node.shards_after_a_tick().await, [1, 2, 3]);
     node.world.crash().await;
 }
 

@@ -62,7 +62,10 @@ fn views() -> [ClusterView; 3] {
 
 pub async fn start(dir: &Path, view: &ViewWatch) -> World {
     let (env, store) = (Env::simulated(START, 1), Arc::new(MemoryStore::new()));
-    World::start_with_view(Some(view.clone()), &[], env, dir, store, None, log_options()).await.with_shards().await
+    World::start_with_options(crate::world::with_view(view.clone()), &[], env, dir, store, None, log_options())
+        .await
+        .with_shards()
+        .await
 }
 
 /// Puts one record, and returns whether it was stored or rejected as plaintext.

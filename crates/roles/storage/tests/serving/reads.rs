@@ -98,7 +98,7 @@ async fn a_read_without_a_scan_permit_is_throttled_unless_it_is_at_the_tip() {
     let tip = stored(&world.put(2, FIRST, &["new"]).await)[0];
     // Wait for a flush: records at the tip need not be in memory.
     world.pass(Duration::from_secs(20)).await;
-    assert_eq!(world.store.unflushed_bytes(), 0);
+    assert!(world.storage.hosted(GROUP).unwrap().group().status().flushed_index >= Some(tip.log_index()));
     let taken = world.take_scans().await;
     let rejected = timeout(Duration::from_secs(1), world.storage.read(read_of(FIRST, old))).await;
     let rejected = rejected.expect("it is throttled before its caller times out");

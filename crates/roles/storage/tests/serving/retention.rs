@@ -7,7 +7,6 @@ use anabranch_runtime::Env;
 use anabranch_store::{MemoryStore, RocksStore, SharedOptions, SharedResources, StoreOptions};
 use anabranch_types::{Counter, MapVersion, StreamUid};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 #[tokio::test(start_paused = true)]
@@ -102,28 +101,9 @@ async fn a_read_that_meets_no_expired_record_does_not_search_for_their_end() {
     assert_eq!(world.store.buckets().len(), 1);
     store.scan_count();
     let new = world.read(FIRST, tip).await;
-    assert_eq!((new.records.len(), store.scan_count()), (20, 2));
+    assert_eq!((new.records.len(), store.scan_count()), (20, 1));
     assert_eq!((world.read(FIRST, new.next).await.records.len(), store.scan_count()), (0, 0));
     assert_eq!(world.texts(FIRST).await, ["new"; 20], "a read from the start skips the expired records");
-    world.crash().await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_idle_group_does_not_tick_for_buckets_kept_by_a_longer_retention() {
-    let dir = tempfile::tempdir().unwrap();
-    let world = World::fresh(dir.path()).await;
-    let long = StreamUid(STREAM.0 + 1);
-    let other = NewShards { stream: long, retention: RETENTION * 30, ..new_shards() };
-    world.storage.create_shards(GROUP, Arc::new(other)).await.unwrap();
-    world.put(1, FIRST, &["old"]).await;
-    world.pass(RETENTION + Duration::from_secs(30)).await;
-    world.pass(Duration::from_secs(10)).await;
-    assert_eq!(world.texts(FIRST).await, Vec::<String>::new());
-    let applied = world.storage.state_hash(GROUP).await.unwrap().applied;
-    for _ in 0..10 {
-        world.pass(Duration::from_secs(60)).await;
-    }
-    assert_eq!(world.storage.state_hash(GROUP).await.unwrap().applied, applied, "nothing was due");
     world.crash().await;
 }
 
@@ -149,21 +129,6 @@ async fn i11_expired_buckets_leave_the_disk() {
         world.pass(Duration::from_secs(10)).await;
         assert!(world.env.clock.wall() < START.plus(2 * RETENTION), "the column family is never removed");
     }
-    world.crash().await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn i11_records_that_expired_during_downtime_vanish_seconds_after_the_start() {
-    let dir = tempfile::tempdir().unwrap();
-    let world = World::fresh(dir.path()).await;
-    world.put(1, FIRST, &["old"]).await;
-    let (left, now) = world.crash().await;
-    let later = now.plus(RETENTION + Duration::from_secs(3600));
-    let world = World::start(dir.path(), left, later, None, log_options()).await;
-    // Expiry is not immediate: a wrong clock at boot would permanently delete live records.
-    world.settle().await;
-    world.pass(Duration::from_secs(10)).await;
-    assert_eq!(world.texts(FIRST).await, Vec::<String>::new());
     world.crash().await;
 }
 
@@ -211,28 +176,4 @@ async fn i11_a_leader_whose_clock_is_a_day_ahead_expires_by_the_clocks_of_the_ot
 #[tokio::test(start_paused = true)]
 async fn i11_on_two_nodes_a_clock_that_is_a_day_ahead_expires_nothing_by_itself() {
     expires_by_the_clocks_of(1).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn i11_while_most_nodes_are_down_data_expires_by_the_last_agreed_time() {
-    let dir = tempfile::tempdir().unwrap();
-    let [env, others @ ..] = [1, 2, 3].map(|seed| Env::simulated(START, seed));
-    let store = Arc::new(MemoryStore::new());
-    let world = World::start_with_peers(&others, env, dir.path(), store, None, log_options()).await.with_shards().await;
-    world.others_down.store(true, Ordering::Relaxed);
-    world.put(1, FIRST, &["old"]).await;
-    world.pass(RETENTION + Duration::from_secs(30)).await;
-    world.pass(Duration::from_secs(10)).await;
-    assert_eq!(world.texts(FIRST).await, ["old"], "no time has been agreed yet");
-    world.others_down.store(false, Ordering::Relaxed);
-    world.pass(Duration::from_secs(10)).await;
-    assert_eq!(world.texts(FIRST).await, Vec::<String>::new());
-    world.others_down.store(true, Ordering::Relaxed);
-    world.put(2, FIRST, &["young"]).await;
-    world.pass(RETENTION - Duration::from_secs(60)).await;
-    assert_eq!(world.texts(FIRST).await, ["young"]);
-    world.pass(Duration::from_secs(90)).await;
-    world.pass(Duration::from_secs(10)).await;
-    assert_eq!(world.texts(FIRST).await, Vec::<String>::new());
-    world.crash().await;
 }

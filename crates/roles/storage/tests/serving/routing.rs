@@ -99,8 +99,8 @@ async fn a_fence_binds_a_later_leader_that_has_not_seen_the_change() {
     view.publish(auto.clone());
     assert_eq!(look_up(&world, &auto, &[1]).await.unwrap(), [RecordResult::Closed]);
     let (env, store) = (Env::simulated(world.crash().await.1, 1), Arc::new(MemoryStore::new()));
-    let view = Some(ViewWatch::new(before.clone()));
-    let world = World::start_with_view(view, &[], env, dir.path(), store, None, log_options()).await;
+    let options = crate::world::with_view(ViewWatch::new(before.clone()));
+    let world = World::start_with_options(options, &[], env, dir.path(), store, None, log_options()).await;
     // The leader would reject plaintext for another reason.
     let data = vec![0; anabranch_types::ENCRYPTION_OVERHEAD_BYTES + 1].into();
     let record = anabranch_cluster::PutRecordIn { hash_key: anabranch_types::HashKey::MIN, partition_key: None, data };

@@ -1,7 +1,7 @@
 //! The leader's measurement of the running time.
 
 use crate::world::{FIRST, GROUP, RETENTION, START, STREAM, World, log_options};
-use anabranch_catalog::{Catalog, RUNNING_TIME_LEVEL};
+use anabranch_catalog::{Catalog, FEATURE_LEVEL};
 use anabranch_cluster::{ClusterView, ExpiryCall, ExpiryReply, StorageNode, ViewWatch};
 use anabranch_runtime::{Env, SimulatedClock};
 use anabranch_store::MemoryStore;
@@ -19,14 +19,22 @@ async fn start(dir: &Path) -> World {
 }
 
 async fn start_at(dir: &Path, store: MemoryStore, now: Timestamp) -> World {
-    let view = ClusterView { map: Catalog::default().shard_map(), keys: None, feature_level: RUNNING_TIME_LEVEL };
+    let view = ClusterView { map: Catalog::default().shard_map(), keys: None, feature_level: FEATURE_LEVEL };
     let clock = Arc::new(SimulatedClock::starting_at(now));
     let env = Env { clock: Arc::clone(&clock) as _, ..Env::simulated(now, 1) };
     let others = [2, 3].map(|seed| Env::simulated(now, seed));
     let memory = Arc::new(store);
     let store = Arc::clone(&memory);
-    let mut world =
-        World::start_with_view(Some(ViewWatch::new(view)), &others, env, dir, store, None, log_options()).await;
+    let mut world = World::start_with_options(
+        crate::world::with_view(ViewWatch::new(view)),
+        &others,
+        env,
+        dir,
+        store,
+        None,
+        log_options(),
+    )
+    .await;
     world.clock = clock;
     world.memory = Some(memory);
     world

@@ -81,6 +81,10 @@ impl Nodes<dyn StorageNode> for Cluster {
     }
 }
 
+pub fn with_view(view: ViewWatch) -> StorageOptions {
+    StorageOptions { view: Some(view), ..StorageOptions::default() }
+}
+
 pub fn log_options() -> Options {
     Options { segment_bytes: 4 << 20, entry_bytes_max: 2 << 20, quota_bytes: 32 << 20, ..Options::default() }
 }
@@ -129,12 +133,12 @@ impl World {
         limits: Option<ShardLimits>,
         log: Options,
     ) -> World {
-        World::start_with_view(None, others, env, dir, store, limits, log).await
+        World::start_with_options(StorageOptions::default(), others, env, dir, store, limits, log).await
     }
 
     /// As [`World::start_with_peers`], on a node with this view of the catalog.
-    pub async fn start_with_view(
-        view: Option<ViewWatch>,
+    pub async fn start_with_options(
+        options: StorageOptions,
         others: &[Env],
         env: Env,
         dir: &Path,
@@ -169,7 +173,7 @@ impl World {
             writable: writable.clone(),
         };
         let budget = MemoryBudget::new(READ_MEMORY_BYTES);
-        let options = StorageOptions { limits, memory: budget.clone(), view, ..StorageOptions::default() };
+        let options = StorageOptions { limits, memory: budget.clone(), ..options };
         let scans = options.scans.clone();
         let group_options = GroupOptions { in_flight, ..GroupOptions::default() };
         let storage = Arc::new(Storage::new(env.clone(), options, group_options));

@@ -4,8 +4,8 @@ use super::{NodeOperations, REPORT_TIMEOUT};
 use crate::operations::OperationError;
 use anabranch_admin_api::{Balancing, MoveEntry, Split, SplitEntry, SplitGroup, SplitState};
 use anabranch_catalog::{
-    BeginSplit, Group, GroupSplit, REPLICAS_PER_NODE_MAX, ReplicaState, SPLITS_LEVEL, SetBalancing, ShardMap,
-    UPGRADE_ADVICE, remaining_moves, shards_to_split,
+    BeginSplit, Group, GroupSplit, REPLICAS_PER_NODE_MAX, ReplicaState, SetBalancing, ShardMap, remaining_moves,
+    shards_to_split,
 };
 use anabranch_cluster::{ClusterView, MetadataNode, NodeUsage, UsageDetail, collect_usage, combine_usage};
 use anabranch_types::{GroupId, NodeId, Timestamp};
@@ -71,7 +71,7 @@ impl NodeOperations {
         Ok(())
     }
 
-    /// The map with every change that was committed before this call. Fails below [`SPLITS_LEVEL`].
+    /// The map with every change that was committed before this call.
     async fn current_map(&self) -> Result<Arc<ShardMap>, OperationError> {
         let catch_up = async {
             let version = self.metadata.version().await.ok()?;
@@ -80,12 +80,6 @@ impl NodeOperations {
         let Ok(Some(view)) = tokio::time::timeout(CATCH_UP_TIMEOUT, catch_up).await else {
             return Err(OperationError::Unavailable("the catalog does not respond: see `anabranch health`".to_owned()));
         };
-        let level = view.feature_level;
-        if level < SPLITS_LEVEL {
-            return Err(OperationError::Rejected(format!(
-                "the cluster is at feature level {level}, the command needs level {SPLITS_LEVEL}: {UPGRADE_ADVICE}"
-            )));
-        }
         Ok(Arc::clone(&view.map))
     }
 }

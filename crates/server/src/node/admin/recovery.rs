@@ -7,10 +7,7 @@ use anabranch_admin_api::{
     AffectedStream, DeadGroup, LastRecord, LostFolder, PlannedCatalog, RecoverGroups, RecoveredGroup, RecoveryPlan,
     RecoveryStatus,
 };
-use anabranch_catalog::{
-    BeginRecovery, CATALOG_RECOVERY_LEVEL, CHECKED_TIER_LEVEL, CommandKind, Group, LogEnd, NodeRole, ReplicaState,
-    ShardMap, Tiering,
-};
+use anabranch_catalog::{BeginRecovery, Group, LEVEL_MIN, LogEnd, NodeRole, ReplicaState, ShardMap, Tiering};
 use anabranch_cluster::{Survivor, UnknownFolder};
 use anabranch_metadata::{CatalogPlan, CatalogRequest, RecoveryPlanner, RecoveryRejected, latest_catalog};
 use anabranch_types::{GroupId, NodeId, Timestamp};
@@ -41,6 +38,10 @@ impl NodeOperations {
         let is_held = self.awaited_mark().is_some();
         let survey = self.survey().await;
         if !is_held && survey.catalog_version.is_some_and(|version| version <= survey.map.version()) {
+            if self.view.load().is_below_floor() {
+                let reason = format!("the cluster is rising to feature level {LEVEL_MIN}: run the command again");
+                return Err(OperationError::Unavailable(reason));
+            }
             return self.recover_with_catalog(request, &survey).await;
         }
 
@@ -48,7 +49,8 @@ impl NodeOperations {
         inspected?;
         match latest_catalog(&survivors).filter(|latest| may_forward && *latest != self.this) {
             Some(latest) => self.forward(latest, request).await,
-            None => self.recover_catalog(request, survey, survivors).await,
+            // The inspection may have started replicas that the first survey lacks.
+            None => self.recover_catalog(request, self.survey().await, survivors).await,
         }
     }
 
@@ -104,9 +106,9 @@ impl NodeOperations {
         }
 
         let sources: BTreeSet<NodeId> = command.groups.values().flatten().copied().collect();
-        // The times are only advice, and an older build reports none.
+        // The times are only advice.
         let (survivors, _) = self.inspect(sources.into_iter().collect(), false).await;
-        let status = describe(map, &command, self.view.load().feature_level, &survivors, latest_backup(map));
+        let status = describe(map, &command, &survivors, latest_backup(map));
         if let Some(confirmed) = request.confirmed.filter(|_| !command.groups.is_empty()) {
             self.begin_recovery(&command, &status.plan, &confirmed).await?;
         }
@@ -143,9 +145,6 @@ impl NodeOperations {
         confirmed: &RecoveryPlan,
     ) -> Result<(), OperationError> {
         check_unchanged(plan, confirmed)?;
-        if plan.finishes_upgrade {
-            self.upgrade.finish_without(&command.lost_nodes).await?;
-        }
         self.change(command).await?;
         let groups: Vec<u32> = plan.groups.iter().map(|dead| dead.group).collect();
         tracing::warn!(lost_nodes = ?plan.lost_nodes, ?groups, generation = command.generation, "a recovery has begun");
@@ -154,9 +153,7 @@ impl NodeOperations {
 }
 
 fn check_unchanged(plan: &RecoveryPlan, confirmed: &RecoveryPlan) -> Result<(), OperationError> {
-    // An earlier attempt of this request may have finished the upgrade.
-    let finishes_upgrade = plan.finishes_upgrade && confirmed.finishes_upgrade;
-    if *plan != (RecoveryPlan { finishes_upgrade, ..confirmed.clone() }) {
+    if plan != confirmed {
         return Err(OperationError::Rejected("the plan has changed meanwhile: run the command again".to_owned()));
     }
     Ok(())
@@ -178,7 +175,6 @@ fn latest_backup_of_survivor(map: &ShardMap, now: Timestamp) -> Option<Timestamp
 fn describe(
     map: &ShardMap,
     command: &BeginRecovery,
-    level: u16,
     survivors: &BTreeMap<NodeId, Survivor>,
     latest_backup: Option<Timestamp>,
 ) -> RecoveryStatus {
@@ -186,10 +182,10 @@ fn describe(
     let plan = RecoveryPlan {
         lost_nodes: lost_nodes.iter().filter(|node| !map.is_fenced(**node)).map(|node| node.0).collect(),
         groups: map.groups().filter_map(|group| dead_group(map, group, command)).collect(),
-        finishes_upgrade: level < CommandKind::BeginRecovery.level(),
+        finishes_upgrade: false,
         storage_nodes: map.active_nodes(NodeRole::Storage).filter(|node| !lost_nodes.contains(&node.id)).count(),
     };
-    let streams = affected_streams(map, command, level);
+    let streams = affected_streams(map, command);
     let last_backup = map.last_backup().map(|time| time.to_rfc3339());
     let mut status = RecoveryStatus { plan, streams, last_backup, ..RecoveryStatus::default() };
 
@@ -208,10 +204,10 @@ fn describe(
 
 fn describe_with_catalog(plan: &CatalogPlan, survivors: &BTreeMap<NodeId, Survivor>, now: Timestamp) -> RecoveryStatus {
     let latest_backup = latest_backup_of_survivor(&plan.map, now);
-    let mut status = describe(&plan.map, &plan.command.others, CATALOG_RECOVERY_LEVEL, survivors, latest_backup);
+    let mut status = describe(&plan.map, &plan.command.others, survivors, latest_backup);
     let catalog = DeadGroup { survivors: vec![plan.command.survivor.0], ..DeadGroup::default() };
     status.plan.groups.insert(0, catalog);
-    status.plan.finishes_upgrade = plan.feature_level < CATALOG_RECOVERY_LEVEL;
+    status.plan.finishes_upgrade = plan.feature_level < LEVEL_MIN;
     status.waiting = plan.unplaced.iter().map(|group| describe_unplaced(&plan.map, *group)).collect();
 
     let recovery = &plan.command.recovery;
@@ -271,13 +267,12 @@ fn dead_group(map: &ShardMap, group: &Group, command: &BeginRecovery) -> Option<
     Some(dead)
 }
 
-fn affected_streams(map: &ShardMap, command: &BeginRecovery, level: u16) -> Vec<AffectedStream> {
+fn affected_streams(map: &ShardMap, command: &BeginRecovery) -> Vec<AffectedStream> {
     let is_affected =
         |group| command.groups.contains_key(&group) || (command.groups.is_empty() && map.recovery(group).is_some());
     let mut shards: BTreeMap<(&str, GroupId, bool), Vec<String>> = BTreeMap::new();
     for stream in map.streams() {
-        let keeps_tier =
-            level >= CHECKED_TIER_LEVEL && map.active_tier().is_some() && stream.stream.tiering != Tiering::Never;
+        let keeps_tier = map.active_tier().is_some() && stream.stream.tiering != Tiering::Never;
         for shard in stream.shards().iter().filter(|shard| is_affected(shard.group)) {
             shards
                 .entry((stream.stream.name.as_str(), shard.group, keeps_tier))

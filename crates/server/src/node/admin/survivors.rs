@@ -2,7 +2,7 @@
 
 use super::NodeOperations;
 use crate::node::monitor::Survey;
-use crate::node::roles::Roles;
+use crate::node::roles::{ReplicaStart, Roles};
 use crate::operations::OperationError;
 use anabranch_admin_api::{RecoverGroups, RecoveryStatus};
 use anabranch_backup::RestoredMark;
@@ -35,12 +35,19 @@ pub(in crate::node) struct RecoveryParts {
     links: PeerLinks,
     hold: Hold,
     storage: Arc<Storage>,
+    replicas: ReplicaStart,
     mark: Arc<Mutex<Option<RestoredMark>>>,
     feature_level: u16,
 }
 
 impl RecoveryParts {
-    pub fn new(roles: &Roles, store: CatalogStore, mark: Option<RestoredMark>, feature_level: u16) -> Self {
+    pub fn new(
+        roles: &Roles,
+        store: CatalogStore,
+        mark: Option<RestoredMark>,
+        replicas: ReplicaStart,
+        feature_level: u16,
+    ) -> Self {
         RecoveryParts {
             catalog: CatalogRecoverer { node: roles.identity.node, metadata: roles.own_metadata.clone(), store },
             peers: Arc::clone(&roles.net.known),
@@ -48,6 +55,7 @@ impl RecoveryParts {
             links: roles.net.links.clone(),
             hold: roles.net.options.hold.clone(),
             storage: Arc::clone(&roles.storage),
+            replicas,
             mark: Arc::new(Mutex::new(mark)),
             feature_level,
         }
@@ -103,7 +111,10 @@ impl NodeOperations {
     }
 
     async fn inspect_own(&self, reads_stores: bool) -> Result<Survivor, NodeError> {
-        let RecoveryParts { catalog, storage, feature_level, .. } = &self.recovery;
+        let RecoveryParts { catalog, storage, replicas, feature_level, .. } = &self.recovery;
+        if reads_stores {
+            replicas.clone().await.map_err(NodeError::unavailable)?;
+        }
         let mut survivor = Survivor {
             feature_level: *feature_level,
             mark: self.awaited_mark(),

@@ -19,9 +19,14 @@ impl Builds {
     }
 
     pub fn older(&self) -> Vec<u64> {
-        let target = self.target();
-        let older = self.0.iter().filter(|(_, report)| report.as_ref().is_some_and(|own| own.feature_level < target));
-        older.map(|(node, _)| node.0).collect()
+        self.below(self.target()).map(|node| node.0).collect()
+    }
+
+    /// The nodes that have reported a build below `level`.
+    pub fn below(&self, level: u16) -> impl Iterator<Item = NodeId> {
+        let is_below =
+            move |report: &Option<UpgradeReport>| report.as_ref().is_some_and(|own| own.feature_level < level);
+        self.0.iter().filter(move |(_, report)| is_below(report)).map(|(node, _)| *node)
     }
 
     pub fn down(&self) -> Vec<u64> {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::task::spawn_blocking;
 
 /// The pause between two queries of all nodes.
-const INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const INTERVAL: Duration = Duration::from_secs(1);
 /// A longer round means that this process was paused, which is not uptime.
 const ROUND_MAX: Duration = Duration::from_secs(5);
 /// The most uptime that a crash loses.
@@ -68,6 +68,7 @@ impl Upgrade {
     }
 
     async fn count_until_finished(&self) {
+        self.view.wait(|view| !view.is_below_floor()).await;
         if self.is_pending() {
             let wait_seconds = self.wait.length.as_secs();
             tracing::info!(wait_seconds, "the cluster keeps its feature level until the upgrade is finished");
@@ -104,11 +105,10 @@ impl Upgrade {
     /// Publishes the settings that prevent a rollback, and logs the new ones.
     async fn check_settings(&self) {
         let files = self.files.clone();
-        let level = self.view.load().feature_level;
-        let Ok(warnings) = spawn_blocking(move || files.rollback_warnings(level)).await else { return };
+        let Ok(warnings) = spawn_blocking(move || files.rollback_warnings()).await else { return };
         let mut known = self.warnings.lock();
         for warning in warnings.iter().filter(|warning| !known.contains(warning)) {
-            tracing::warn!(cluster_feature_level = level, "{warning}");
+            tracing::warn!("{warning}");
         }
         *known = warnings;
     }

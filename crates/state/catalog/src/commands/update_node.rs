@@ -70,6 +70,13 @@ impl Apply for UpdateNode {
 }
 
 impl UpdateNode {
+    /// Announces `feature_level` for a node that cannot do so itself.
+    pub fn on_behalf_of(node: &Node, feature_level: u16) -> Self {
+        // With a peer address, a lost node would count as having returned.
+        let addresses = if node.state == NodeState::Lost { NodeAddresses::default() } else { node.addresses.clone() };
+        UpdateNode { node: node.id, incarnation: node.incarnation, addresses, feature_level }
+    }
+
     /// A lost node that returns with its own directory was declared lost only because another node took its address
     /// while it was down. Its replicas are intact and could vote. But they are already being replaced, and a restored
     /// old disk would look the same. The node thus becomes `Decommissioning` until an operator reactivates it: it

@@ -2,8 +2,9 @@
 
 use super::one_group::stays_in_one_group;
 use super::usage::{GroupUsage, ShardUsage, Usage};
-use super::{PlacementOptions, group_size, lowest_level};
+use super::{PlacementOptions, group_size};
 use crate::cluster::roles::NodeRole;
+use crate::feature_level::LEVEL_MIN;
 use crate::shard_map::ShardMap;
 use crate::stream::StreamStatus;
 use anabranch_types::{GroupId, ShardId, StreamUid};
@@ -83,11 +84,10 @@ impl Cut {
         let mut cut = Cut { staying: Part::default(), leaving: Part::default() };
         let mut parts = Vec::new();
         let candidates = BTreeMap::from([(group, 0)]);
-        let level = lowest_level(map);
         for own in shards.chunk_by(|one, other| one.stream == other.stream) {
             let Some(stream) = map.stream(own[0].stream) else { continue };
             let row = &stream.stream;
-            let is_small = stays_in_one_group(map, level, &candidates, stream, stream.open_count());
+            let is_small = stays_in_one_group(map, LEVEL_MIN, &candidates, stream, stream.open_count());
             let part = Part::of(own);
             if row.status != StreamStatus::Active || map.is_reserved(row.account, &row.name) {
                 cut.staying.absorb(part);

@@ -2,10 +2,9 @@
 //! Aged groups do not count, so they are replaced.
 
 use super::survey::Survey;
-use super::{Diagnosis, PlacementOptions, Step, Usage, group_size, has_splits, odd_at_most};
+use super::{Diagnosis, PlacementOptions, Step, Usage, group_size, odd_at_most};
 use crate::cluster::group::{Group, Replica};
 use crate::cluster::roles::NodeRole;
-use crate::feature_level::DISCARD_LEVEL;
 use crate::shard_map::{COPIES, ShardMap};
 use anabranch_types::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,8 +15,7 @@ use std::time::Duration;
 /// It is due once a data group is replicated, because only then does its first write wait. Unlike a new data group, it
 /// waits for no other step.
 pub fn coordination_step(map: &ShardMap, down: &BTreeMap<NodeId, Duration>, usage: &Usage) -> Option<Step> {
-    let has_level = map.nodes().all(|node| node.feature_level >= DISCARD_LEVEL);
-    if map.coordination_group().is_some() || !has_level || map.copies() < COPIES {
+    if map.coordination_group().is_some() || map.copies() < COPIES {
         return None;
     }
 
@@ -107,7 +105,7 @@ impl Survey<'_> {
         let nodes = self.storage_nodes().count().max(self.replicas_wanted);
         let wanted = groups_for(nodes, self.options.groups_per_node).max(self.options.groups_min as usize);
         let working = || young_groups(self.map).filter(|group| self.map.is_available(group.id));
-        let surplus = if has_splits(self.map) { working().count().saturating_sub(wanted) } else { 0 };
+        let surplus = working().count().saturating_sub(wanted);
 
         let groups: Vec<GroupId> = working().map(|group| group.id).collect();
         let may_retire = |group: &GroupId| self.map.may_retire(*group);

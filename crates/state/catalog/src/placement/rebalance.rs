@@ -7,6 +7,7 @@
 use super::one_group::{Demand, stays_in_one_group};
 use super::shards::{MEMBERS_COUNTED, SHARDS_PER_GROUP, groups_by_capacity, groups_wanted, nodes_of};
 use crate::cluster::group::Group;
+use crate::feature_level::LEVEL_MIN;
 use crate::shard_map::{COPIES, ShardMap};
 use crate::stream::StreamMap;
 use crate::stream::rebalance::{ShardMove, is_splittable};
@@ -20,10 +21,9 @@ use std::iter;
 type Placed<'a> = BTreeMap<GroupId, Vec<&'a Shard>>;
 
 /// The fewest moves that balance `stream`, by shard id. Empty if it is balanced. Shards move only to groups with a
-/// majority on `responsive` nodes. `level` is the cluster's feature level.
+/// majority on `responsive` nodes.
 pub fn rebalance_moves(
     map: &ShardMap,
-    level: u16,
     stream: &StreamMap,
     responsive: &BTreeSet<NodeId>,
     leaders: &BTreeMap<GroupId, NodeId>,
@@ -34,7 +34,7 @@ pub fn rebalance_moves(
     }
 
     let count = |group: GroupId| placed.get(&group).map_or(0, Vec::len);
-    let mut chosen = choose_groups(map, level, stream, &placed, responsive, leaders);
+    let mut chosen = choose_groups(map, stream, &placed, responsive, leaders);
     // The fullest groups get the larger shares, which saves moves.
     chosen.sort_by_key(|group| (Reverse(count(*group)), *group));
     let open = stream.open_shards().len();
@@ -57,7 +57,6 @@ pub fn rebalance_moves(
 /// The groups that the stream should use. There is at least one, and at most one per shard.
 fn choose_groups(
     map: &ShardMap,
-    level: u16,
     stream: &StreamMap,
     placed: &Placed<'_>,
     responsive: &BTreeSet<NodeId>,
@@ -88,12 +87,12 @@ fn choose_groups(
     let is_whole = if nodes_of(map, &candidates).len() > COPIES {
         Demand::of(stream).is_small(map, &candidates)
     } else {
-        stays_in_one_group(map, level, &candidates, stream, count)
+        stays_in_one_group(map, LEVEL_MIN, &candidates, stream, count)
     };
     let wanted = if is_whole {
         1
     } else {
-        let of_new_stream = groups_by_capacity(map, level, &candidates, count, stream.stream.limits)
+        let of_new_stream = groups_by_capacity(map, LEVEL_MIN, &candidates, count, stream.stream.limits)
             .unwrap_or_else(|| groups_wanted(map, &candidates, count));
         // Fewer groups would undo the splits that the stream's load has caused.
         of_new_stream.max(placed.len()).min(stream.open_shards().len())

@@ -1,7 +1,6 @@
 //! Chooses the groups to split. Groups never merge, so every reason has a limit on the number of groups.
 
 use super::cut::Cut;
-use super::has_splits;
 use super::leaders::overloaded_groups;
 use super::survey::Survey;
 use super::usage::{GroupUsage, SHED_PERCENT};
@@ -98,9 +97,6 @@ impl<'a> Survey<'a> {
 
     /// The groups whose state allows a split.
     fn heaviest_first(&self) -> Vec<&'a Group> {
-        if !has_splits(self.map) {
-            return Vec::new();
-        }
         let mut groups: Vec<&Group> =
             self.movable_groups().filter(|group| self.map.splittable(group.id).is_ok()).collect();
         groups.sort_by_cached_key(|group| Reverse(self.heaviness(group)));

@@ -1,14 +1,11 @@
 //! Chooses the number of the catalog's voters.
 
-use super::{PlacementOptions, group_size, has_splits};
+use super::{PlacementOptions, group_size};
 use crate::cluster::roles::NodeRole;
-use crate::feature_level::CATALOG_RECOVERY_LEVEL;
 use crate::shard_map::ShardMap;
 use anabranch_types::majority;
 use std::collections::BTreeMap;
 
-/// The nodes that five voters need below [`CATALOG_RECOVERY_LEVEL`]. Gateways do not count.
-const OLDER_NODES_MIN: usize = 7;
 const LARGE_VOTERS: usize = 5;
 
 /// The number of the catalog's voters. A cluster with five metadata nodes gets at least five, unless one zone would
@@ -16,11 +13,6 @@ const LARGE_VOTERS: usize = 5;
 pub(super) fn voters_wanted(map: &ShardMap, options: &PlacementOptions) -> usize {
     let least = group_size(options.metadata_voters);
     let staying = || map.nodes().filter(|node| node.state.keeps_replicas() && !node.roles.is_gateway_only());
-    // An older leader would demote the added voters again.
-    let has_older = map.nodes().any(|node| node.feature_level < CATALOG_RECOVERY_LEVEL);
-    if (has_older && staying().count() < OLDER_NODES_MIN) || !has_splits(map) {
-        return least;
-    }
 
     let mut domains: BTreeMap<_, usize> = BTreeMap::new();
     for node in staying().filter(|node| node.roles.has(NodeRole::Metadata)) {

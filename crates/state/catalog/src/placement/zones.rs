@@ -4,7 +4,6 @@ use super::survey::{FailureDomain, Survey};
 use super::{Diagnosis, PlacementOptions, Usage};
 use crate::cluster::group::Group;
 use crate::cluster::roles::NodeRole;
-use crate::feature_level::ZONES_LEVEL;
 use crate::shard_map::ShardMap;
 use anabranch_types::{GroupId, NodeId, majority};
 use std::collections::BTreeSet;
@@ -54,10 +53,8 @@ impl<'a> Survey<'a> {
     /// The nodes to which a member may move. Empty unless the group is complete and every voter runs.
     fn spare_nodes(&self, group: &'a Group) -> Vec<NodeId> {
         let is_catalog = group.id == GroupId::METADATA;
-        // An older leader would move no vote, and the health check would then block a rolling upgrade.
-        let is_too_old = is_catalog && self.map.nodes().any(|node| node.feature_level < ZONES_LEVEL);
         let is_whole = self.kept(group).len() >= self.full_size(group) && group.voters().all(|voter| self.runs(voter));
-        if is_too_old || !is_whole {
+        if !is_whole {
             return Vec::new();
         }
         let free = self.free_nodes(NodeRole::of_group(group.id));

@@ -46,7 +46,6 @@ fn fail(world: &mut World) {
 #[test]
 fn the_coordination_group_is_created_once_it_can_get_three_replicas() {
     assert_eq!(creation(&World::of_nodes(3), &[]), None, "its first write would not wait");
-    assert_eq!(creation(&replicated(DISCARD_LEVEL - 1), &[]), None, "it could not be discarded");
 
     let mut world = replicated(DISCARD_LEVEL);
     assert_eq!(creation(&world, &[1, 2]), None);

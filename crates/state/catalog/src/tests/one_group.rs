@@ -77,8 +77,7 @@ impl World {
     fn rebalance(&mut self, uid: StreamUid) -> usize {
         let map = self.catalog.shard_map();
         let responsive = map.nodes().map(|node| node.id).collect();
-        let moves =
-            rebalance_moves(&map, self.catalog.feature_level(), &self.stream(uid), &responsive, &BTreeMap::new());
+        let moves = rebalance_moves(&map, &self.stream(uid), &responsive, &BTreeMap::new());
         let (count, request) = (moves.len(), RequestId(map.version().0.into()));
         if count > 0 {
             self.apply(RebalanceStream { uid, moves, request }).expect("planned");

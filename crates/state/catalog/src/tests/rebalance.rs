@@ -18,7 +18,7 @@ fn add_groups(world: &mut World, count: u32) {
 fn moves(world: &World, uid: StreamUid) -> Vec<ShardMove> {
     let map = world.catalog.shard_map();
     let responsive = map.nodes().map(|node| node.id).collect();
-    rebalance_moves(&map, FEATURE_LEVEL, &world.stream(uid), &responsive, &BTreeMap::new())
+    rebalance_moves(&map, &world.stream(uid), &responsive, &BTreeMap::new())
 }
 
 fn shift(shard: u32, group: u32) -> ShardMove {
@@ -102,11 +102,7 @@ fn only_the_surplus_of_each_group_moves_to_a_new_group() {
     add_groups(&mut world, 1);
     assert_eq!(moves(&world, uid), [shift(0, 3), shift(1, 3), shift(2, 3), shift(3, 3)]);
     let (map, silent) = (world.catalog.shard_map(), BTreeSet::new());
-    assert_eq!(
-        rebalance_moves(&map, FEATURE_LEVEL, &world.stream(uid), &silent, &BTreeMap::new()),
-        [],
-        "group 3 has no majority"
-    );
+    assert_eq!(rebalance_moves(&map, &world.stream(uid), &silent, &BTreeMap::new()), [], "group 3 has no majority");
 }
 
 #[test]
@@ -126,8 +122,7 @@ fn a_rebalance_prefers_a_group_whose_leader_has_none_of_the_stream() {
     let uid = world.active("s", 8, START);
     add_groups(&mut world, 2);
     let leaders = [(1, 1), (2, 1), (3, 2)].map(|(group, node)| (GroupId(group), NodeId(node))).into();
-    let planned =
-        rebalance_moves(&world.catalog.shard_map(), FEATURE_LEVEL, &world.stream(uid), &[NodeId(1)].into(), &leaders);
+    let planned = rebalance_moves(&world.catalog.shard_map(), &world.stream(uid), &[NodeId(1)].into(), &leaders);
     assert_eq!(planned.iter().map(|one| one.group.0).collect::<Vec<_>>(), [3; 4]);
 }
 

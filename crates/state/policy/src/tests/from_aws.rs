@@ -62,7 +62,6 @@ fn conditions_see_every_tag_of_a_request() {
         let fields = format!(r#"{ALL}, "Condition": {{"{operator}": {{"aws:{key}": ["a", "b"]}}}}"#);
         let request = Request { details: Details::adding(&tags), ..call.request() };
         assert_eq!(applies(&fields, &request), expected, "{fields} {tags:?}");
-        assert!(is_extended(&statement(&format!(r#""Effect": "Deny", {fields}"#))));
     }
 }
 

@@ -21,15 +21,6 @@ use crate::value::{Item, item_size, item_weight};
 use crate::work::{Work, too_heavy};
 
 impl Tables {
-    /// Evaluates the item writes of `command` without changing anything.
-    ///
-    /// # Errors
-    /// Only if they exceed [`Work::bounded`].
-    pub fn check_work(&self, command: &Command) -> Result<(), TableError> {
-        let work = Work::bounded();
-        self.plan_all(command.writes(), &work, "").map(drop).or_else(|_| work.check())
-    }
-
     /// The work that `command` needs now, unless it exceeds [`CHEAP_COMMAND_WORK_BYTES`]. The check itself is always cheap.
     pub fn cheap_work(&self, command: &Command) -> Option<usize> {
         let work = Work::probe(CHEAP_COMMAND_WORK_BYTES);

@@ -118,18 +118,6 @@ fn under_memory_limits_no_item_grows_past_its_weight_but_a_heavier_one_can_chang
 }
 
 #[test]
-fn the_check_before_a_proposal_rejects_only_what_is_past_the_limit() {
-    let replica = with_items(1, &large_text());
-    let check = |times| {
-        let write = Write { condition: examining(times), ..write(WriteAction::Delete(key(0))) };
-        replica.tables.check_work(&Command::Write(Box::new(write), ReturnValues::None))
-    };
-    assert_eq!(check(166), Ok(()));
-    assert_past_the_limit(check(167).map(|()| Response::Done));
-    assert_eq!(Tables::default().check_work(&single(WriteAction::Delete(key(0)))), Ok(()));
-}
-
-#[test]
 fn a_request_is_cheap_only_if_both_its_items_and_its_expression_are_small() {
     let cheap = |value: &Value, times| {
         let tables = with_items(1, value).tables;

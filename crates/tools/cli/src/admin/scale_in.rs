@@ -15,7 +15,7 @@ use crate::values::any_seconds;
 use anabranch_admin_api::{
     Empty, NODE_LIST, NODE_SCALE_IN, NODE_STATE, NodeEntry, NodeList, NodeState, ScaleInNode, SetNodeState,
 };
-use anabranch_catalog::{NodeRole, PlacementOptions, SCALE_IN_LEVEL};
+use anabranch_catalog::{FEATURE_LEVEL, LEVEL_MIN, NodeRole, PlacementOptions};
 use anabranch_runtime::Env;
 use clap::Args;
 use std::collections::BTreeSet;
@@ -57,8 +57,6 @@ struct Removal {
     /// The nodes whose decommission for a scale-in has begun.
     begun: BTreeSet<u64>,
     stale_lists: u32,
-    /// Cancels the decommissions that the catalog cannot tell from an operator's, so that no later run could.
-    undo: Vec<SetNodeState>,
 }
 
 pub(super) async fn scale_in(args: &ScaleInArgs) -> anyhow::Result<()> {
@@ -83,19 +81,11 @@ pub(super) async fn scale_in(args: &ScaleInArgs) -> anyhow::Result<()> {
                 restore::restore(args, &client).await;
             }
             wait_at_most(args.timeout, &Env::system(), async || removal.poll(args, &client).await).await?;
-            removal.undo.clear();
         }
         rollout::wait_until_safe(args, &client, skips).await
     };
     let result = stop.run_until_cancelled(Box::pin(steps)).await;
-    let has_cancelled = removal.cancel(&client).await;
-    match result.ok_or_else(|| anyhow::anyhow!("stopped by a signal"))? {
-        Err(CallError::TimedOut(seconds)) if has_cancelled => anyhow::bail!(
-            "not finished after {seconds} s, so the scale-in was cancelled: remove the cause of the wait or raise \
-             --timeout (scaleInTimeoutSeconds in the chart), and start it again"
-        ),
-        result => result?,
-    }
+    result.ok_or_else(|| anyhow::anyhow!("stopped by a signal"))??;
 
     let text = match removal.removed.len() {
         1 => "1 node has left the cluster".to_owned(),
@@ -105,26 +95,12 @@ pub(super) async fn scale_in(args: &ScaleInArgs) -> anyhow::Result<()> {
 }
 
 impl Removal {
-    /// Sends the requests in `undo`. Returns whether any decommission was cancelled.
-    async fn cancel(&self, client: &AdminClient) -> bool {
-        let mut has_cancelled = false;
-        for request in &self.undo {
-            match client.call::<Empty>(NODE_STATE, request).await {
-                Ok(_) => {
-                    note(&format!("cancelled the decommission of node {}", request.node));
-                    has_cancelled = true;
-                }
-                Err(error) => {
-                    note(&format!("WARNING: cannot cancel the decommission of node {}: {error}", request.node))
-                }
-            }
-        }
-        has_cancelled
-    }
-
     async fn poll(&mut self, args: &ScaleInArgs, client: &AdminClient) -> Result<Progress, CallError> {
         let read = |list: NodeList| Ok((select(&list.nodes, &args.prefix, args.keep)?, list));
         let (leaving, list) = client.call_and(NODE_LIST, &Empty {}, read).await?;
+        if args.is_reversible() {
+            check_floor(&list)?;
+        }
         let known = self.removed.len();
         let mut cancelled = None;
         for node in &leaving {
@@ -134,10 +110,9 @@ impl Removal {
             } else if is_in_service(node) && args.is_reversible() && self.begun.contains(&node.id) {
                 cancelled = Some(&node.name);
             } else if is_in_service(node) {
-                if args.is_reversible() && list.cluster_feature_level >= Some(SCALE_IN_LEVEL) {
+                if args.is_reversible() {
                     let Empty {} = client.call(NODE_SCALE_IN, &ScaleInNode { node: node.id }).await?;
                 } else {
-                    self.undo.extend(args.is_reversible().then_some(SetNodeState { node: node.id, state: node.state }));
                     let request = SetNodeState { node: node.id, state: NodeState::Decommissioning };
                     let Empty {} = client.call(NODE_STATE, &request).await?;
                 }
@@ -161,6 +136,17 @@ impl Removal {
     }
 }
 
+/// A pod of this build would exit beside the older ones, and the chart replaces one pod at a time.
+fn check_floor(list: &NodeList) -> Result<(), CallError> {
+    let older = list.nodes.iter().find(|node| !node.down && node.feature_level < Some(FEATURE_LEVEL));
+    let Some(node) = older.filter(|_| list.cluster_feature_level < Some(LEVEL_MIN)) else { return Ok(()) };
+    Err(CallError::Aborted(format!(
+        "the cluster is below feature level {LEVEL_MIN}, and node {} runs an older build: first upgrade to the release \
+         with that level, and run `anabranch upgrade finish`",
+        node.id
+    )))
+}
+
 fn is_in_service(node: &NodeEntry) -> bool {
     matches!(node.state, NodeState::Active | NodeState::Draining)
 }
@@ -177,6 +163,7 @@ async fn can_skip(args: &ScaleInArgs, client: &AdminClient) -> bool {
     let env = Env::system();
     for attempt in 1..=LIST_ATTEMPTS {
         match client.call::<NodeList>(NODE_LIST, &Empty {}).await {
+            Ok(list) if check_floor(&list).is_err() => return false,
             Ok(list) if args.is_reversible() && needs_repair_first(&list.nodes, &args.prefix, args.keep) => {
                 return args.pods.check_all_stay(&args.prefix, args.keep, resolve).await.is_ok();
             }

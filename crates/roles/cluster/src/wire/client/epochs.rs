@@ -6,10 +6,11 @@ use super::failure::CallFailure;
 use crate::epochs::{EpochError, Epochs};
 use crate::view::ViewWatch;
 use anabranch_catalog::ShardMap;
+use anabranch_consensus::Peer;
 use anabranch_proto::peer::v1::EpochRequest;
 use anabranch_proto::peer::v1::replica_messages_client::ReplicaMessagesClient;
 use anabranch_runtime::OnFailure;
-use anabranch_types::NodeId;
+use anabranch_types::{GroupId, NodeId};
 use futures::future::BoxFuture;
 use futures::future::{join, join_all};
 use std::collections::BTreeSet;
@@ -63,14 +64,22 @@ impl PeerLinks {
         self.common.options.hold.is_held()
     }
 
-    /// Waits until this node may send Raft messages to `node`. Only the first call to each node waits.
-    pub(super) async fn wait_until_accepted(&self, node: NodeId, within: Duration) -> Result<(), CallFailure> {
+    /// Waits until this node may send Raft messages to a replica. Only the first call to each node waits.
+    pub(super) async fn wait_until_accepted(
+        &self,
+        Peer { node, group, .. }: Peer,
+        within: Duration,
+    ) -> Result<(), CallFailure> {
         // Nodes that a recovery has given up could form a majority among themselves.
         if self.common.options.removed.initialized() {
             return Err(CallFailure::NotSent("this node was removed from the cluster".to_owned()));
         }
         if self.is_held() {
             return Err(CallFailure::NotSent(crate::Hold::REASON.to_owned()));
+        }
+        // As a leader, this replica would write entries that stop the nodes of an old build.
+        if group != GroupId::METADATA && self.common.peers.is_below_floor() {
+            return Err(CallFailure::NotSent("the cluster's feature level is too low".to_owned()));
         }
         let epochs = self.common.options.epochs.as_ref();
         let Some(epochs) = epochs.filter(|epochs| !epochs.may_send_to(node)) else { return Ok(()) };

@@ -21,8 +21,6 @@ pub(super) struct Lane {
     name: &'static str,
     pub node: NodeId,
     pub common: Arc<Common>,
-    /// Whether the node's last reply to a put showed that it accepts chunks.
-    pub takes_chunks: AtomicBool,
     /// Whether the last reply to a read was too large to gain from the read stream.
     pub has_large_reads: AtomicBool,
     state: watch::Sender<State>,
@@ -94,7 +92,6 @@ impl Lane {
             name,
             node,
             common,
-            takes_chunks: AtomicBool::new(false),
             has_large_reads: AtomicBool::new(false),
             state: watch::Sender::new(State::Idle { attempt: 0 }),
             backoff,

@@ -6,14 +6,13 @@ use super::lane::Lane;
 use crate::call_deadline;
 use crate::error::NodeError;
 use crate::roles::storage::{Attempt, PutReply, PutRequest};
-use crate::wire::codec::{self, CodecError};
+use crate::wire::codec::{self};
 use crate::wire::config::{PeerOptions, STREAMED_PUT_BYTES_MAX};
 use crate::wire::untyped::AnyMessage;
 use anabranch_proto::peer::v1::{ForwardedPut, ForwardedPutReply, PutReply as ReplyMessage, storage_puts_server};
 use anabranch_runtime::Clock;
 use anabranch_telemetry::is_in_trace;
-use anabranch_types::{GroupId, Monotonic};
-use std::sync::atomic::Ordering;
+use anabranch_types::Monotonic;
 use std::sync::{Arc, Weak};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -28,7 +27,6 @@ pub(super) struct PutCaller(oneshot::Sender<ReplyMessage>);
 pub(super) struct QueuedPut {
     request: Arc<PutRequest>,
     attempt: Attempt,
-    is_packed: bool,
     deadline: Monotonic,
 }
 
@@ -50,7 +48,7 @@ impl Caller for PutCaller {
     fn message(tag: u64, queued: Weak<QueuedPut>, clock: &dyn Clock) -> Option<AnyMessage> {
         let queued = queued.upgrade()?;
         let timeout_ms = timeout_ms(queued.deadline.saturating_sub(clock.monotonic()));
-        let put = Some(codec::put_out(&queued.request, queued.attempt, queued.is_packed));
+        let put = Some(codec::put_out(&queued.request, queued.attempt));
         Some(AnyMessage::new(ForwardedPut { tag, timeout_ms, put }))
     }
 
@@ -66,34 +64,11 @@ impl Caller for PutCaller {
     }
 }
 
-/// Whether `request` travels to the node of `lane` as chunks, on the stream or in a unary call.
-pub(super) fn packs(lane: &Lane, request: &PutRequest) -> bool {
-    // Compression needs a feature level at which every node accepts chunks.
-    let is_compressed = || request.bundle().is_some() || request.items.iter().any(|item| item.records.has_compressed());
-    (lane.takes_chunks.load(Ordering::Relaxed) || is_compressed()) && !request.is_lookup()
-}
-
-/// Decodes the reply to a put, and learns from it whether the node accepts chunks.
-pub(super) fn read_reply(
-    lane: &Lane,
-    group: GroupId,
-    is_packed: bool,
-    reply: ReplyMessage,
-) -> Result<Result<PutReply, NodeError>, CodecError> {
-    let takes_chunks = reply.takes_chunks;
-    let reply = codec::put_reply_in(reply)?;
-    lane.takes_chunks.store(takes_chunks, Ordering::Relaxed);
-    // A node that was rolled back ignores chunks, and so has written nothing. The router's next attempt sends plain
-    // records.
-    Ok(if is_packed && !takes_chunks { Err(NodeError::NotLeader { group, leader: None }) } else { reply })
-}
-
 /// Sends `request` on the stream of `lane`. Returns `None` if it was not sent and needs a unary call.
 pub(super) async fn put(
     lane: &Lane,
     request: &Arc<PutRequest>,
     attempt: Attempt,
-    is_packed: bool,
 ) -> Option<Result<PutReply, NodeError>> {
     // A trace continues in the headers of a call. A large put would delay the others.
     if is_in_trace() || encoded_bytes_max(request) > STREAMED_PUT_BYTES_MAX {
@@ -104,12 +79,12 @@ pub(super) async fn put(
     let call_max = lane.common.options.call_max;
     let within = call_deadline::left(now).map_or(call_max, |left| left.min(lane.common.options.transfer_max));
 
-    let queued = Arc::new(QueuedPut { request: Arc::clone(request), attempt, is_packed, deadline: now + within });
+    let queued = Arc::new(QueuedPut { request: Arc::clone(request), attempt, deadline: now + within });
     let (reply, replied) = oneshot::channel();
     let _sent = call_stream::send(&lane.common, &lane.connected()?, Arc::downgrade(&queued), PutCaller(reply))?;
 
     Some(match timeout(within, replied).await {
-        Ok(Ok(reply)) => codec::replied(read_reply(lane, request.group, is_packed, reply)),
+        Ok(Ok(reply)) => codec::replied(codec::put_reply_in(reply)),
         Ok(Err(_)) => Err(NodeError::Unknown { reason: format!("the put stream to node {} ended", lane.node) }),
         Err(_) => Err(NodeError::Unknown { reason: format!("no response within {within:?}") }),
     })

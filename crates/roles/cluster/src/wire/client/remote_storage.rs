@@ -114,13 +114,12 @@ impl StorageNode for RemoteStorage {
             let in_flight = link.puts_in_flight.add(group, put_stream::encoded_bytes_max(&request));
             let lane = if in_flight.is_bulk { &link.bulk_puts } else { &link.calls };
 
-            let is_packed = put_stream::packs(lane, &request);
-            if let Some(reply) = put_stream::put(lane, &request, attempt, is_packed).await {
+            if let Some(reply) = put_stream::put(lane, &request, attempt).await {
                 return reply;
             }
 
-            let call = self.prepare("Put", group, codec::put_out(&request, attempt, is_packed))?;
-            call.run(lane, |reply| put_stream::read_reply(lane, group, is_packed, reply)).await
+            let call = self.prepare("Put", group, codec::put_out(&request, attempt))?;
+            call.run(lane, codec::put_reply_in).await
         })
     }
 

@@ -39,7 +39,7 @@ impl Transport for PeerLinks {
         let link = self.link(to.node);
         let reply_max = self.common.options.message_bytes_max;
         async move {
-            links.wait_until_accepted(to.node, within).await.map_err(|failure| failure.into_unreached(to))?;
+            links.wait_until_accepted(to, within).await.map_err(|failure| failure.into_unreached(to))?;
             if let Some(framed) = link.message_link.current().filter(|_| body.len() <= reply_max) {
                 let late = TransportError::Timeout { peer: to, within };
                 return timeout(within, framed.request(to, kind, body)).await.unwrap_or(Err(late));
@@ -75,7 +75,7 @@ impl Transport for PeerLinks {
         let append_max = self.common.options.append_bytes_max;
         let reply_max = self.common.options.message_bytes_max;
         async move {
-            links.wait_until_accepted(to.node, within).await.map_err(|failure| failure.into_unreached(to))?;
+            links.wait_until_accepted(to, within).await.map_err(|failure| failure.into_unreached(to))?;
 
             let late = TransportError::Timeout { peer: to, within };
             let framed = timeout(within, link.append_link.wait()).await.map_err(|_| late.clone())?;

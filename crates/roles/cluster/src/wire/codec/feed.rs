@@ -60,7 +60,7 @@ impl Reply for Option<FeedReply> {
 fn round_out(reply: FeedReply) -> proto::FeedRound {
     let page_out = |page: FeedPage| proto::FeedPage {
         members: members_out(page.members),
-        read: Some(leader_read_out(Ok(page.read), true)),
+        read: Some(leader_read_out(Ok(page.read))),
     };
     proto::FeedRound {
         round: reply.round,

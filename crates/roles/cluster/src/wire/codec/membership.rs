@@ -37,8 +37,6 @@ replies! {
             stamped_ms: stamped.as_millis(),
             deletion_delay_ms: delay.deletion.as_millis() as u64,
             hiding_delay_ms: delay.stepped.as_millis() as u64,
-            correction_age_ms: delay.correction_age.as_millis() as u64,
-            is_confirmed: delay.is_confirmed,
         },
         |times| WallTimes {
             shown: Timestamp::from_millis(times.shown_ms),
@@ -46,8 +44,6 @@ replies! {
             delay: ExpiryDelay {
                 deletion: Duration::from_millis(times.deletion_delay_ms),
                 stepped: Duration::from_millis(times.hiding_delay_ms),
-                correction_age: Duration::from_millis(times.correction_age_ms),
-                is_confirmed: times.is_confirmed,
             },
         };
 }

@@ -1,4 +1,4 @@
-//! Writing records. A put travels as chunks, and its results as runs. An older node needs one message per record.
+//! Writing records. A put travels as chunks, and its results as runs. 0.7.0 sends some puts record by record.
 
 use super::error::{throttled_in, throttled_out};
 use super::{
@@ -20,8 +20,8 @@ use proto::record_fate::Fate;
 const IDS_MAX: usize = 1 << 16;
 const HASH_KEY_BYTES: usize = 16;
 
-/// A lookup has no records, and must not be packed.
-pub(in crate::wire) fn put_out(request: &PutRequest, attempt: Attempt, is_packed: bool) -> proto::PutRequest {
+pub(in crate::wire) fn put_out(request: &PutRequest, attempt: Attempt) -> proto::PutRequest {
+    let is_packed = !request.is_lookup();
     let frame = request.bundle().filter(|_| is_packed).map(|bundle| bundle.frame().clone());
     let packed = request.items.iter().filter(|_| is_packed);
     proto::PutRequest {
@@ -29,7 +29,7 @@ pub(in crate::wire) fn put_out(request: &PutRequest, attempt: Attempt, is_packed
         request_id: Some(uint128(request.request_id.0)),
         issued_ms: request.issued.as_millis(),
         attempt: attempt_out(attempt),
-        items: request.items.iter().filter(|_| !is_packed).map(item_out).collect(),
+        items: request.items.iter().filter(|_| !is_packed).map(lookup_item_out).collect(),
         packed_items: packed.map(|item| packed_item_out(item, frame.is_some())).collect(),
         bundle: frame.unwrap_or_default(),
         routed_by: request.routed_by.map(|by| proto::RoutedBy { version: by.version.0, distribution: by.distribution }),
@@ -115,13 +115,8 @@ fn packed_item_in(item: proto::PackedPutItem) -> Result<PutItem, CodecError> {
     Ok(PutItem { shard: shard_key_in(item.shard)?, records, ids: ids_in(item.ids)? })
 }
 
-fn item_out(item: &PutItem) -> proto::PutItem {
-    let records = PutRecordIn::unpack(&item.records).map(|record| proto::PutRecord {
-        hash_key: Some(uint128(record.hash_key.0)),
-        partition_key: record.partition_key.map(|key| key.as_str().to_owned()),
-        data: record.data,
-    });
-    proto::PutItem { shard: Some(shard_key_out(item.shard)), records: records.collect(), ids: ids_out(&item.ids) }
+fn lookup_item_out(item: &PutItem) -> proto::PutItem {
+    proto::PutItem { shard: Some(shard_key_out(item.shard)), records: Vec::new(), ids: ids_out(&item.ids) }
 }
 
 fn item_in(item: proto::PutItem) -> Result<PutItem, CodecError> {

@@ -8,9 +8,7 @@ use crate::error::NodeError;
 use crate::roles::storage::{ReadGrant, ReadReply, ReadRequest, SubscriptionRead};
 use anabranch_consensus::Confirmation;
 use anabranch_proto::peer::v1 as proto;
-use anabranch_types::{
-    ChunkList, Chunks, Counter, GroupId, MapVersion, RecordMark, RecordOut, ReplicaId, RequestId, Timestamp,
-};
+use anabranch_types::{ChunkList, Chunks, Counter, GroupId, MapVersion, RecordMark, ReplicaId, RequestId, Timestamp};
 use bytes::Bytes;
 use std::time::Duration;
 
@@ -70,29 +68,14 @@ fn subscription_in(read: proto::SubscriptionRead) -> Result<SubscriptionRead, Co
     })
 }
 
-/// Older nodes do not set `accepts_chunks`, and get the records one by one.
-pub(in crate::wire) fn read_reply_out(reply: Result<ReadReply, NodeError>, accepts_chunks: bool) -> proto::ReadReply {
+pub(in crate::wire) fn read_reply_out(reply: Result<ReadReply, NodeError>) -> proto::ReadReply {
     use proto::read_reply::Outcome;
     let outcome = match reply {
         Ok(ReadReply { records, next, millis_behind_latest, ended, trimmed }) => {
-            let (chunks, records) = if accepts_chunks {
-                (records.into_lists().iter().map(|list| list.bytes().clone()).collect(), Vec::new())
-            } else {
-                match records.into_records() {
-                    Ok(records) => (Vec::new(), records.map(record_out).collect()),
-                    Err(error) => return read_reply_out(Err(error.into()), accepts_chunks),
-                }
-            };
+            let chunks = records.into_lists().iter().map(|list| list.bytes().clone()).collect();
             let trimmed = trimmed
                 .map(|last| proto::RecordMark { counter: last.counter.bits(), arrival_ms: last.arrival.as_millis() });
-            Outcome::Records(proto::Records {
-                records,
-                next: next.bits(),
-                millis_behind_latest,
-                ended,
-                chunks,
-                trimmed,
-            })
+            Outcome::Records(proto::Records { next: next.bits(), millis_behind_latest, ended, chunks, trimmed })
         }
         Err(error) => Outcome::Error(error_out(error)),
     };
@@ -103,7 +86,7 @@ pub(in crate::wire) fn read_reply_in(reply: proto::ReadReply) -> Result<Result<R
     use proto::read_reply::Outcome;
     match needed(reply.outcome, "outcome")? {
         Outcome::Records(reply) => Ok(Ok(ReadReply {
-            records: records_in(reply.chunks, reply.records)?,
+            records: records_in(reply.chunks)?,
             next: counter_in(reply.next, "next")?,
             millis_behind_latest: reply.millis_behind_latest,
             ended: reply.ended,
@@ -118,33 +101,9 @@ fn mark_in(mark: proto::RecordMark) -> Result<RecordMark, CodecError> {
     Ok(RecordMark { counter: counter_in(mark.counter, "counter")?, arrival: Timestamp::from_millis(mark.arrival_ms) })
 }
 
-fn records_in(lists: Vec<Bytes>, records: Vec<proto::Record>) -> Result<Chunks, CodecError> {
-    if lists.is_empty() {
-        return records.into_iter().map(record_in).collect();
-    }
+fn records_in(lists: Vec<Bytes>) -> Result<Chunks, CodecError> {
     let lists = lists.into_iter().map(ChunkList::parse).collect::<Result<_, _>>();
     lists.map(Chunks::from_lists).map_err(|error| CodecError::invalid("chunks", error))
-}
-
-fn record_out(record: RecordOut) -> proto::Record {
-    proto::Record {
-        counter: record.counter.bits(),
-        arrival_ms: record.arrival.as_millis(),
-        partition_key: record.partition_key,
-        data: record.data,
-    }
-}
-
-fn record_in(record: proto::Record) -> Result<RecordOut, CodecError> {
-    if let Some(Err(error)) = record.partition_key.as_deref().map(std::str::from_utf8) {
-        return Err(CodecError::invalid("partition key", error));
-    }
-    Ok(RecordOut {
-        counter: counter_in(record.counter, "counter")?,
-        arrival: Timestamp::from_millis(record.arrival_ms),
-        partition_key: record.partition_key,
-        data: record.data,
-    })
 }
 
 pub(super) fn grant_out(grant: ReadGrant) -> proto::ReadGrant {

@@ -8,13 +8,13 @@ use anabranch_proto::peer::v1 as proto;
 use anabranch_proto::peer::v1::read_reply::Outcome;
 use anabranch_types::Counter;
 
-pub(in crate::wire) fn leader_read_out(read: Result<LeaderRead, NodeError>, accepts_chunks: bool) -> proto::ReadReply {
+pub(in crate::wire) fn leader_read_out(read: Result<LeaderRead, NodeError>) -> proto::ReadReply {
     match read {
         Ok(LeaderRead::Referred(referral)) => {
             proto::ReadReply { outcome: Some(Outcome::Referral(referral_out(referral))) }
         }
-        Ok(LeaderRead::Served(reply)) => read_reply_out(Ok(reply), accepts_chunks),
-        Err(error) => read_reply_out(Err(error), accepts_chunks),
+        Ok(LeaderRead::Served(reply)) => read_reply_out(Ok(reply)),
+        Err(error) => read_reply_out(Err(error)),
     }
 }
 

@@ -15,7 +15,6 @@ use anabranch_types::{
 
 replies! {
     () as DoneReply(done_reply::Done): |()| proto::Empty {}, |_| ();
-    bool as DeleteStreamReply(delete_stream_reply::Deleted): |deleted| deleted, |deleted| deleted;
 }
 
 pub(in crate::wire) fn create_shards_out(group: GroupId, new: &NewShards) -> proto::CreateShardsRequest {

@@ -257,9 +257,7 @@ proptest! {
     #[test]
     fn puts_survive_the_wire(request in put_request(), again in any::<bool>()) {
         let attempt = if again { Attempt::Retry } else { Attempt::First };
-        for is_packed in [false, !request.is_lookup()] {
-            same(put_in(over_the_wire(put_out(&request, attempt, is_packed))).unwrap(), (&request, attempt));
-        }
+        same(put_in(over_the_wire(put_out(&request, attempt))).unwrap(), (&request, attempt));
     }
 
     #[test]
@@ -310,11 +308,8 @@ proptest! {
     }
 
     #[test]
-    fn read_replies_survive_the_wire(reply in result(read_reply()), accepts_chunks: bool) {
-        let message = read_reply_out(reply.clone(), accepts_chunks);
-        if let Some(proto::read_reply::Outcome::Records(sent)) = &message.outcome {
-            assert!(if accepts_chunks { sent.records.is_empty() } else { sent.chunks.is_empty() });
-        }
+    fn read_replies_survive_the_wire(reply in result(read_reply())) {
+        let message = read_reply_out(reply.clone());
         same(read_reply_in(over_the_wire(message)).unwrap(), reply);
     }
 
@@ -398,7 +393,7 @@ proptest! {
     fn streams_survive_the_wire(
         (id, account, name, shards) in (any::<u128>(), account(), name(), 1..u32::MAX),
         (current, limit) in any::<(u64, u64)>(),
-        deleted in result(any::<bool>()),
+        outcome in result(any::<bool>()),
     ) {
         let (id, shards) = (RequestId(id), NonZeroU32::new(shards).unwrap());
         field_survives(id);
@@ -408,8 +403,7 @@ proptest! {
         for reply in [CreateStreamReply::Created, CreateStreamReply::Exists, CreateStreamReply::ShardLimit { current, limit }] {
             reply_survives(Ok(reply));
         }
-        reply_survives(deleted.clone().map(|_| CreateStreamReply::Exists));
-        reply_survives(deleted);
+        reply_survives(outcome.map(|_| CreateStreamReply::Exists));
     }
 
     #[test]
@@ -470,7 +464,7 @@ fn the_results_of_a_packed_put_travel_as_runs() {
 
 #[test]
 fn a_packed_put_with_a_corrupt_chunk_is_rejected() {
-    let mut put = put_out(&put_in(good_put()).unwrap().0, Attempt::First, true);
+    let mut put = put_out(&put_in(good_put()).unwrap().0, Attempt::First);
     let mut chunks = put.packed_items[0].chunks.to_vec();
     chunks[14] ^= 1;
     put.packed_items[0].chunks = chunks.into();
@@ -484,12 +478,13 @@ fn a_bundle_travels_instead_of_its_chunks_and_is_checked() {
     put.items = vec![put.items[0].clone(); 3];
     let (mut request, attempt) = put_in(put).unwrap();
     crate::Bundle::compress(&mut Vec::from_iter(request.items.iter_mut().map(|item| &mut item.records)));
-    let sent = put_out(&request, attempt, true);
+    let sent = put_out(&request, attempt);
     assert!(prost::Message::encoded_len(&sent) < 500);
 
     let (received, _) = put_in(over_the_wire(sent.clone())).unwrap();
     assert_eq!(received.bundle().unwrap().frame(), &sent.bundle);
-    assert_eq!(put_out(&received, attempt, false), put_out(&request, attempt, false));
+    let records = |put: &PutRequest| Vec::from_iter(put.items.iter().map(|item| item.records.bytes().clone()));
+    assert_eq!(records(&received), records(&request));
 
     let rejection = |change: fn(&mut proto::PutRequest)| {
         let mut put = sent.clone();
@@ -531,10 +526,6 @@ fn bad_replies_are_rejected_with_their_field() {
     assert!(Counter::reply_in(counter).map_err(reason).unwrap_err().starts_with("counter is invalid"));
     let span = proto::Span { seconds: u64::MAX, nanos: 1_000_000_000 };
     assert!(span_in(Some(span), "retry after").map_err(reason).unwrap_err().starts_with("retry after is invalid"));
-    let record = proto::Record { partition_key: Some(Bytes::from_static(b"\xff")), ..Default::default() };
-    let records = proto::Records { records: vec![record], ..Default::default() };
-    let reply = proto::ReadReply { outcome: Some(proto::read_reply::Outcome::Records(records)) };
-    assert!(read_reply_in(reply).map_err(reason).unwrap_err().starts_with("partition key is invalid"));
     let records = proto::Records { chunks: vec![Bytes::from_static(b"short")], ..Default::default() };
     let reply = proto::ReadReply { outcome: Some(proto::read_reply::Outcome::Records(records)) };
     assert!(read_reply_in(reply).map_err(reason).unwrap_err().starts_with("chunks is invalid"));

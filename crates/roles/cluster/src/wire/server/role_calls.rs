@@ -119,25 +119,23 @@ async fn put(roles: &PeerServices, request: proto::PutRequest) -> Result<proto::
 }
 
 async fn read(roles: &PeerServices, request: proto::ReadRequest) -> Result<proto::ReadReply, Status> {
-    let accepts_chunks = request.accepts_chunks;
     let follower = request.follower_node.map(NodeId);
     let request = codec::read_in(request).map_err(malformed)?;
     let read = match follower {
         Some(follower) => roles.storage.get()?.read_or_refer(request, follower).await,
         None => roles.storage.get()?.read(request).await.map(LeaderRead::Served),
     };
-    Ok(codec::leader_read_out(read, accepts_chunks))
+    Ok(codec::leader_read_out(read))
 }
 
 async fn read_granted(roles: &PeerServices, request: proto::GrantedRead) -> Result<proto::ReadReply, Status> {
     let read = codec::granted_read_in(request).map_err(malformed)?;
-    Ok(codec::read_reply_out(roles.storage.get()?.read_granted(read).await, true))
+    Ok(codec::read_reply_out(roles.storage.get()?.read_granted(read).await))
 }
 
 async fn read_replica(roles: &PeerServices, request: proto::ReadRequest) -> Result<proto::ReadReply, Status> {
-    let accepts_chunks = request.accepts_chunks;
     let request = codec::read_in(request).map_err(malformed)?;
-    Ok(codec::read_reply_out(roles.storage.get()?.read_replica(request).await, accepts_chunks))
+    Ok(codec::read_reply_out(roles.storage.get()?.read_replica(request).await))
 }
 
 async fn grant_read(roles: &PeerServices, request: proto::ReadRequest) -> Result<proto::GrantReadReply, Status> {

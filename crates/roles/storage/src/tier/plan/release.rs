@@ -89,21 +89,13 @@ impl Checks {
         self.0.values().find_map(|of| Some(of.failure.as_ref()?.1.clone()))
     }
 
-    /// `has_checked_step` is whether the cluster knows [`TierStep::ReleaseChecked`].
-    pub fn step(&self, state: &GroupState, now: Timestamp, has_checked_step: bool) -> Option<TierStep> {
+    pub fn step(&self, state: &GroupState, now: Timestamp) -> Option<TierStep> {
         let mut checked = Checked::new();
         for (stream, of) in &self.0 {
             checked.extend(of.intact_below.iter().map(|(shard, below)| ((*stream, *shard), *below)));
         }
 
-        let plan = state.release_plan(now, Some(&checked));
-        if plan.is_empty() {
-            return None;
-        }
-        if has_checked_step {
-            return Some(TierStep::ReleaseChecked { now, checked });
-        }
-        // The older step releases everything that is due, so it waits for the checks of all streams.
-        (plan.ends(state) == state.release_plan(now, None).ends(state)).then_some(TierStep::Release { now })
+        let is_due = !state.release_plan(now, Some(&checked)).is_empty();
+        is_due.then_some(TierStep::ReleaseChecked { now, checked })
     }
 }

@@ -32,7 +32,7 @@ fn any_step() -> impl Strategy<Value = Step> {
         1 => Just(Event::RestoreBackup),
     ];
     let work = prop_oneof![
-        (1..6usize, any::<bool>()).prop_map(|(pages, has_checked_step)| Work::Release { pages, has_checked_step }),
+        (1..6usize).prop_map(|pages| Work::Release { pages }),
         any::<bool>().prop_map(|has_whole_catalog| Work::TakeOver { has_whole_catalog }),
         (0..4usize).prop_map(|due| Work::Remove { due }),
     ];

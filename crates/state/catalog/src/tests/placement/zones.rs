@@ -1,7 +1,6 @@
 //! Votes and replicas spread over zones in any order of joining, and the health check agrees with the planner.
 
 use super::*;
-use crate::feature_level::ZONES_LEVEL;
 
 impl Cluster {
     fn reported(&self) -> BTreeSet<GroupId> {
@@ -86,23 +85,6 @@ fn no_vote_moves_while_a_voter_is_down_or_to_a_node_that_is_unfit() {
 }
 
 #[test]
-fn no_vote_moves_for_a_zone_until_every_node_can_cancel_a_promotion() {
-    let mut world = World::default();
-    world.apply(Bootstrap { feature_level: ZONES_LEVEL - 1, ..bootstrap(1) }).expect("the first bootstrap");
-    let mut cluster = Cluster::new(world, 7);
-    cluster.world.set_zone(1, "a");
-    for zone in [1, 2, 3] {
-        cluster.meet(&Event::Join { zone }, true);
-        cluster.settle();
-    }
-    assert_eq!((cluster.voters(), cluster.reported()), (vec![1, 2, 3], BTreeSet::new()));
-    let Node { id: node, incarnation, addresses, .. } = cluster.world.node(1);
-    cluster.world.apply(UpdateNode { node, incarnation, addresses, feature_level: ZONES_LEVEL }).expect("an upgrade");
-    cluster.settle();
-    assert_eq!(cluster.voters(), [1, 3, 4]);
-}
-
-#[test]
 fn a_large_cluster_keeps_three_voters_if_five_would_have_a_majority_in_one_zone() {
     for (zones, expected) in
         [("abcaaaa", vec![1, 1, 1]), ("abcaaab", vec![2, 2, 1]), ("aaaaaaa", vec![5]), ("aaabbcc", vec![1, 2, 2])]
@@ -114,22 +96,6 @@ fn a_large_cluster_keeps_three_voters_if_five_would_have_a_majority_in_one_zone(
         assert_eq!(spread.values().max(), expected.iter().max(), "{zones}: {spread:?}");
         assert_eq!(cluster.reported(), BTreeSet::new());
     }
-}
-
-#[test]
-fn five_nodes_keep_three_voters_while_an_older_leader_would_demote_the_others() {
-    let mut world = World::default();
-    world.apply(Bootstrap { feature_level: CATALOG_RECOVERY_LEVEL - 1, ..bootstrap(1) }).expect("the first bootstrap");
-    let mut cluster = Cluster::new(world, 7);
-    (0..4).for_each(|_| cluster.meet(&Event::Join { zone: 0 }, false));
-    cluster.settle();
-    assert_eq!(cluster.voters().len(), 3);
-
-    let Node { id: node, incarnation, addresses, .. } = cluster.world.node(1);
-    let feature_level = CATALOG_RECOVERY_LEVEL;
-    cluster.world.apply(UpdateNode { node, incarnation, addresses, feature_level }).expect("an upgrade");
-    cluster.settle();
-    assert_eq!(cluster.voters(), [1, 2, 3, 4, 5]);
 }
 
 proptest! {

@@ -5,8 +5,7 @@ use crate::admin::client::{AdminClient, CallError};
 use crate::admin::pods::ordinal;
 use crate::admin::waiting::{Progress, wait_at_most};
 use crate::output::note;
-use anabranch_admin_api::{Empty, NODE_LIST, NODE_REJOIN, NODE_STATE, NodeList, NodeState, SetNodeState};
-use anabranch_catalog::SCALE_IN_LEVEL;
+use anabranch_admin_api::{Empty, NODE_LIST, NODE_REJOIN, NODE_STATE, NodeList, SetNodeState};
 use anabranch_runtime::Env;
 
 /// A working cluster needs a few seconds.
@@ -21,18 +20,15 @@ pub(super) async fn restore(args: &ScaleInArgs, client: &AdminClient) {
 }
 
 async fn poll(args: &ScaleInArgs, client: &AdminClient) -> Result<Progress, CallError> {
-    let NodeList { nodes, cluster_feature_level } = client.call(NODE_LIST, &Empty {}).await?;
+    let NodeList { nodes, .. } = client.call(NODE_LIST, &Empty {}).await?;
     let mut pending = Vec::new();
     for node in nodes.iter().filter(|node| ordinal(&node.name, &args.prefix).is_some_and(|n| n < args.keep)) {
-        let is_almost_gone = node.state == NodeState::Decommissioning && node.replicas <= Some(1);
         if let Some(state) = node.state_before_scale_in {
             // If it is too late, a later poll finds that the node has left.
             pending.push(match client.call(NODE_STATE, &SetNodeState { node: node.id, state }).await {
                 Ok(Empty {}) => format!("cancelled the decommission of {}", node.name),
                 Err(error) => format!("{} is still leaving ({error})", node.name),
             });
-        } else if is_almost_gone && cluster_feature_level < Some(SCALE_IN_LEVEL) {
-            pending.push(format!("{} is still leaving", node.name));
         }
     }
     if !pending.is_empty() {

@@ -33,7 +33,7 @@ const METHODS: [&str; 21] = [
     "/anabranch.peer.v1.StorageCalls/StateHash",
     "/anabranch.peer.v1.StorageCalls/Report",
     "/anabranch.peer.v1.MetadataCalls/CreateStream",
-    "/anabranch.peer.v1.MetadataCalls/DeleteStream",
+    "/anabranch.peer.v1.MetadataCalls/Unknown",
     "/anabranch.peer.v1.MetadataCalls/Propose",
     "/anabranch.peer.v1.MetadataCalls/Version",
     "/anabranch.peer.v1.ReplicaMessages/Ask",

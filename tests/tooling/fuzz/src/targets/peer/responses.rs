@@ -129,8 +129,7 @@ async fn make_call(call: u8, options: PeerOptions) -> bool {
         4 => storage.state_hash(group).await.is_ok(),
         5 => storage.report().await.is_ok(),
         6 => metadata.create_stream(RequestId(1), AccountId::DEFAULT, name(), NonZeroU32::MIN).await.is_ok(),
-        7 => metadata.delete_stream(AccountId::DEFAULT, name()).await.is_ok(),
-        8 => metadata.propose(Bytes::new()).await.is_ok(),
+        7 | 8 => metadata.propose(Bytes::new()).await.is_ok(),
         9 => metadata.version().await.is_ok(),
         10 => {
             let addresses = NodeAddresses::new("a:1", "a:2").expect("two addresses");

@@ -14,7 +14,6 @@ pub enum Work {
     /// Checks at most so many pages first.
     Release {
         pages: usize,
-        has_checked_step: bool,
     },
     TakeOver {
         has_whole_catalog: bool,
@@ -50,7 +49,7 @@ impl Flaw {
 impl World {
     pub async fn work(&mut self, work: Work) {
         match work {
-            Work::Release { pages, has_checked_step } => self.release(pages, has_checked_step).await,
+            Work::Release { pages } => self.release(pages).await,
             Work::TakeOver { has_whole_catalog } => self.take_over(has_whole_catalog).await,
             Work::Remove { due } => {
                 self.expire().await;
@@ -83,7 +82,7 @@ impl World {
         Some(target.from.min(end))
     }
 
-    async fn release(&mut self, pages: usize, has_checked_step: bool) {
+    async fn release(&mut self, pages: usize) {
         let state = &self.disk.state;
         let clock = Monotonic::from_millis(self.now.as_millis());
         let ends = state.release_plan(self.now, None).ends(state);
@@ -93,7 +92,7 @@ impl World {
             self.checks.record(&lookup, below.ok_or_else(|| NodeError::unavailable("unreadable")), clock);
         }
 
-        if let Some(step) = self.checks.step(state, self.now, has_checked_step) {
+        if let Some(step) = self.checks.step(state, self.now) {
             self.step(step);
         }
     }
