@@ -69,7 +69,7 @@ class Throttled(histories.Reader):
 
 def _limit(per_second, of_a_call):
     """A second's worth, and two calls of each writer: one that was admitted and has yet to get its time, and one that
-    a gateway repeats. Source: docs/internals/guarantees.md."""
+    a gateway repeats. Source: docs/guarantees.md."""
     return {"per_second": per_second, "burst": per_second + 2 * WRITERS * of_a_call}
 
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// An invariant. docs/internals/guarantees.md defines them.
+/// An invariant. docs/guarantees.md defines them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Invariant {
     /// Nothing acknowledged is lost.

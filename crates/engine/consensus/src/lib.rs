@@ -7,7 +7,7 @@
 //! Start with [`Group`] and [`Machine`]. The modules `log`, `machine` and `network` implement openraft's storage, state
 //! machine and network traits. `replica` handles incoming messages.
 //!
-//! A label such as I12 names an invariant in docs/internals/guarantees.md. One such as D5 names a design principle in
+//! A label such as I12 names an invariant in docs/guarantees.md. One such as D5 names a design principle in
 //! docs/internals/adr/README.md.
 
 mod error;

@@ -10,7 +10,7 @@
 //! This crate does not interpret values (see `shard`) or decide when to flush or trim. Every call blocks, so
 //! callers must choose a suitable thread.
 //!
-//! A label such as I12 names an invariant in docs/internals/guarantees.md. One such as D5 names a design principle in
+//! A label such as I12 names an invariant in docs/guarantees.md. One such as D5 names a design principle in
 //! docs/internals/adr/README.md.
 
 #![cfg_attr(not(feature = "rocksdb"), allow(dead_code, reason = "shared types have parts that only `rocks` uses"))]

@@ -11,7 +11,7 @@
 //! Start with [`Walog`] and [`GroupLog`], then read `state.rs`, `writer.rs` and `recovery.rs`. The design is in
 //! docs/internals/adr/0001-shared-log.md and the format in docs/internals/formats/walog.md.
 //!
-//! A label such as I12 names an invariant in docs/internals/guarantees.md. One such as D5 names a design principle in
+//! A label such as I12 names an invariant in docs/guarantees.md. One such as D5 names a design principle in
 //! docs/internals/adr/README.md.
 
 mod aligned;

@@ -7,7 +7,7 @@
 //! Start with `roles/storage.rs` and `roles/calls.rs` for the calls, [`LeaderCalls`] for retries, and `wire.rs` for
 //! the network.
 //!
-//! A label such as I12 names an invariant in docs/internals/guarantees.md. One such as D5 names a design principle in
+//! A label such as I12 names an invariant in docs/guarantees.md. One such as D5 names a design principle in
 //! docs/internals/adr/README.md.
 
 mod call_deadline;

@@ -7,7 +7,7 @@
 //! paths. [`Hosting`] starts and deletes replicas as the catalog changes. The tier and the queues use a group through
 //! `tier/replica.rs` and `queues/replica.rs`.
 //!
-//! A label such as I12 names an invariant in docs/internals/guarantees.md. One such as D5 names a design principle in
+//! A label such as I12 names an invariant in docs/guarantees.md. One such as D5 names a design principle in
 //! docs/internals/adr/README.md.
 
 mod backup;

@@ -6,7 +6,7 @@
 //! Start with [`GroupState::apply`], which turns a [`Command`] into [`Effects`]. [`GroupState::load`] restores the
 //! state from the stored rows. All layouts are in docs/internals/formats/shard.md.
 //!
-//! A label such as I12 names an invariant in docs/internals/guarantees.md. One such as D5 names a design principle in
+//! A label such as I12 names an invariant in docs/guarantees.md. One such as D5 names a design principle in
 //! docs/internals/adr/README.md.
 
 mod chunk;
