@@ -127,7 +127,7 @@ impl DiskWatch {
 
     fn with_causes(&self, mut reason: String) -> String {
         if self.is_expiry_delayed.load(Ordering::Relaxed) {
-            reason += "; expiry is delayed after a shutdown or a clock step: see docs/operations/clocks.md";
+            reason += "; expiry is delayed after a shutdown or a clock step: see docs/operations/retention.md";
         }
         // Clients see this reason, so it names no location.
         if self.tier.as_ref().is_some_and(|tier| tier.fault().is_some()) {
