@@ -16,7 +16,7 @@ from channels.archive import Store
 from node import binary
 
 ROOT = Path(__file__).resolve().parents[3]
-# The other guides need more tools, or run until they are stopped.
+# Whole pages, or the section with the heading after `#`. The others need more tools, or run until they are stopped.
 GUIDES = [
     "docs/getting-started.md",
     "docs/guides/clients.md",
@@ -27,7 +27,7 @@ GUIDES = [
     "docs/guides/distribution.md",
     "docs/guides/fan-out.md",
     "docs/guides/queues.md",
-    "docs/guides/encryption.md",
+    "docs/operations/tls-and-keys.md#Encrypt a stream",
     "docs/guides/channels.md",
     "docs/guides/tiering.md",
 ]
@@ -46,10 +46,16 @@ USED_STREAM = re.compile(
 PAGE_SECONDS_MAX = 300
 
 
+def _text(page):
+    path, _, heading = page.partition("#")
+    text = (ROOT / path).read_text()
+    return text.split(f"\n## {heading}\n")[1].split("\n## ")[0] if heading else text
+
+
 def _steps(page):
     """The page's steps as one shell script, and the output that the page shows for them."""
     script, shown, after_step = "", "", False
-    for language, code in BLOCK.findall((ROOT / page).read_text()):
+    for language, code in BLOCK.findall(_text(page)):
         is_step = language in ("sh", "python") and not code.startswith("cargo ") and "anabranch dev " not in code
         if is_step:
             script += code if language == "sh" else f"python -c {shlex.quote(code)}\n"
@@ -83,14 +89,16 @@ def store():
 
 def each_guide_creates_the_streams_that_it_uses_under_names_of_its_own():
     creators = {}
-    for page in [ROOT / "README.md", ROOT / "docs/getting-started.md", *sorted((ROOT / "docs/guides").glob("*.md"))]:
-        code = "".join(code for language, code in BLOCK.findall(page.read_text()) if language != "text")
+    guides = {str(path.relative_to(ROOT)) for path in (ROOT / "docs/guides").glob("*.md")}
+    others = {page for page in GUIDES if not page.startswith("docs/guides/")}
+    for page in ["README.md", *sorted(guides | others)]:
+        code = "".join(code for language, code in BLOCK.findall(_text(page)) if language != "text")
         created = set(CREATED_STREAM.findall(code))
-        assert set(USED_STREAM.findall(code)) <= created, f"{page.name} uses a stream that it does not create"
+        assert set(USED_STREAM.findall(code)) <= created, f"{page} uses a stream that it does not create"
         for name in created:
-            assert name not in creators, f"{creators[name]} and {page.name} both create {name}"
-            creators[name] = page.name
-    assert creators["orders"] == "getting-started.md"
+            assert name not in creators, f"{creators[name]} and {page} both create {name}"
+            creators[name] = page
+    assert creators["orders"] == "docs/getting-started.md"
 
 
 # The two orders put each guide before and after every other one.

@@ -122,7 +122,7 @@ snapshot_bytes_per_second = 67108864
 # tls.certificate = "/etc/anabranch/peer.crt"
 # tls.key = "/etc/anabranch/peer.key"
 # tls.authority = "/etc/anabranch/peer-ca.crt"
-# A running cluster goes through "accept" and "prefer" to "require". See docs/operations/tls.md.
+# A running cluster goes through "accept" and "prefer" to "require". See docs/operations/tls-and-keys.md.
 # tls.mode = "require"
 
 [quotas]
@@ -156,7 +156,7 @@ DescribeStream = 10
 # and back it up. `anabranch key new` creates it. Omit it if no stream is encrypted.
 # key_file = "/etc/anabranch/master-keys"
 # Compresses records of 512 bytes or more before they are encrypted. Their stored length then reveals
-# something about their content: read docs/guides/encryption.md first.
+# something about their content: read docs/operations/tls-and-keys.md first.
 # compress = false
 
 [channels]
