@@ -29,7 +29,7 @@ GUIDES = [
     "docs/guides/queues.md",
     "docs/operations/tls-and-keys.md#Encrypt a stream",
     "docs/guides/channels.md",
-    "docs/guides/tiering.md",
+    "docs/operations/tiering.md",
 ]
 BLOCK = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 CREATED_STREAM = re.compile(

@@ -175,7 +175,7 @@ DescribeStream = 10
 
 [tier]
 # Where tiered streams keep their older records. Use the same settings on every storage node. See
-# docs/guides/tiering.md. Versions before 0.3.0 reject this table.
+# docs/operations/tiering.md. Versions before 0.3.0 reject this table.
 # location = "s3://records/production"
 # The URL of an S3-compatible store. Omit it for Amazon S3.
 # endpoint = "http://localhost:8333"
