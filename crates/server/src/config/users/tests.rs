@@ -187,7 +187,7 @@ fn the_files_of_an_issuer_can_be_in_the_home_directory() {
 
 #[test]
 fn the_example_of_roles_is_valid_and_each_mistake_names_its_key() {
-    let page = include_str!("../../../../../docs/reference/iam-roles.md");
+    let (_, page) = PAGE.split_once("\n## Roles\n").expect("a section on roles");
     let example = page.split("```toml\n").nth(1).and_then(|rest| rest.split("```").next()).expect("an example");
     assert!(rejection(example).contains("session_keys: roles need"), "the placeholder must not be a usable key");
     let example = example.replace("REPLACE", &"k".repeat(32));
