@@ -1,4 +1,4 @@
-//! Ships lines of files to streams, configured like the Kinesis Agent (docs/guides/agent.md).
+//! Ships lines of files to streams, configured like the Kinesis Agent (docs/reference/agent.md).
 //!
 //! For each flow, a tracker follows the files, a splitter cuts them into records, converters rewrite the records, and
 //! a producer writes them. Checkpoints cover only acknowledged records. Start with [`Config::load`] and [`Agent`].
