@@ -91,7 +91,8 @@ def each_guide_creates_the_streams_that_it_uses_under_names_of_its_own():
     creators = {}
     guides = {str(path.relative_to(ROOT)) for path in (ROOT / "docs/guides").glob("*.md")}
     others = {page for page in GUIDES if not page.startswith("docs/guides/")}
-    for page in ["README.md", *sorted(guides | others)]:
+    tools = {f"docs/reference/{tool}.md" for tool in ("agent", "multilang", "trigger")}
+    for page in ["README.md", *sorted(guides | others | tools)]:
         code = "".join(code for language, code in BLOCK.findall(_text(page)) if language != "text")
         created = set(CREATED_STREAM.findall(code))
         assert set(USED_STREAM.findall(code)) <= created, f"{page} uses a stream that it does not create"

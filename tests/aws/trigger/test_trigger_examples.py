@@ -20,7 +20,7 @@ def triggers(own_node, tmp_path):
 
 
 def the_guide_runs_both_examples(triggers):
-    first, second = re.findall(r"```sh\n(.*?)```", (ROOT / "docs/guides/trigger.md").read_text(), re.DOTALL)
+    first, second = re.findall(r"```sh\n(.*?)```", (ROOT / "docs/reference/trigger.md").read_text(), re.DOTALL)
     worker = triggers.spawn(["bash", "-ec", first], EXEC)
     worker.printed("billed ana 1200")
     worker.logged("discarded a batch")

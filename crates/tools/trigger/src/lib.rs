@@ -1,4 +1,4 @@
-//! Invokes a Lambda handler with the records of a stream, like an event source mapping (docs/guides/trigger.md).
+//! Invokes a Lambda handler with the records of a stream, like an event source mapping (docs/reference/trigger.md).
 //!
 //! The [`Trigger`] is a worker of a consumer group. For each lease, `shard` reads records into a `backlog`, which
 //! decides the batches and the checkpoint. `delivery` passes each batch to the `handler`, or to `discards`.
