@@ -1,4 +1,4 @@
-//! Runs record processors that speak KCL's MultiLang protocol (docs/guides/multilang.md).
+//! Runs record processors that speak KCL's MultiLang protocol (docs/reference/multilang.md).
 //!
 //! The [`Daemon`] is a worker of a consumer group. For each lease it starts one process, sends it the shard's records,
 //! and stores its checkpoints. Start with [`Config::load`].
