@@ -1,4 +1,4 @@
-//! `anabranch bench`: loads a temporary stream, and checks what arrives (docs/reference/bench.md).
+//! `anabranch bench`: loads a temporary stream, and checks what arrives (docs/reference/cli.md).
 //!
 //! `load` decides when each record is due, `apis` sends and reads it, and `ledger` accounts for it.
 
