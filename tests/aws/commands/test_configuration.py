@@ -1,5 +1,6 @@
 """The configuration of `anabranch server` as users write it: variables, typed files, `config check` and `key new`."""
 
+import re
 import shutil
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
@@ -9,6 +10,7 @@ import clients
 import node as nodes
 import pytest
 from cluster import Member, free_address
+from programs import ROOT
 
 BOM = "\ufeff"
 SECRET = "the secret of this cluster"
@@ -230,3 +232,18 @@ def a_node_that_lost_its_disk_creates_no_second_cluster_while_members_call_it(ru
     refused = run("server", **variables[0])
     assert (refused.returncode, refused.stdout) == (1, "") and "To rejoin, start with --join" in refused.stderr
     assert member("server", "--join", peers[1], **variables[0]).start().status()["cluster"] == old_cluster
+
+
+def the_manual_has_a_row_for_each_key_that_the_server_accepts(run, tmp_path):
+    def keys(table):
+        """The error for an unknown key lists a table's keys. Any other error means that this is no table."""
+        (tmp_path / "node.toml").write_text(
+            "[[credentials]]\nunknown = 1" if table == "credentials." else f"{table}unknown = 1"
+        )
+        error = run("config", "check", "--config", "node.toml").stderr
+        _, _, expected = error.partition("unknown field `unknown`, expected ")
+        return [key for name in re.findall(r"`(\w+)`", expected) for key in keys(f"{table}{name}.") or [table + name]]
+
+    page = (ROOT / "docs/reference/configuration.md").read_text().split("\n## Keys\n")[1].split("\n## ")[0]
+    rows = [name.removesuffix(".OPERATION") for name in re.findall(r"^\| `([\w.]+)` \|", page, re.MULTILINE)]
+    assert sorted(rows) == sorted(keys(""))

@@ -1,5 +1,6 @@
 //! `cargo xtask tidy`: repository checks that no other tool covers. Each rule has its own file.
 
+mod config_keys;
 mod dependencies;
 mod feature_level;
 mod indexes;
@@ -34,6 +35,7 @@ pub fn check(workspace: &Workspace) -> anyhow::Result<()> {
     findings.extend(links::findings(&files, |path| workspace.root().join(path).exists()));
     findings.extend(metric_names::findings(&files));
     findings.extend(operations::findings(&files));
+    findings.extend(config_keys::findings(&files));
     findings.extend(machine_paths::findings(&files));
     findings.extend(readme::findings(&files));
     findings.extend(dependencies::findings(&files));
@@ -46,12 +48,13 @@ pub fn check(workspace: &Workspace) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Regenerates the table of operations.
+/// Regenerates the tables of operations and of configuration keys.
 ///
 /// # Errors
 /// When a file cannot be read or written.
 pub fn fix(workspace: &Workspace) -> anyhow::Result<()> {
-    if let Some((path, text)) = operations::written(&read(workspace)?) {
+    let files = read(workspace)?;
+    for (path, text) in [operations::written(&files), config_keys::written(&files)].into_iter().flatten() {
         std::fs::write(workspace.root().join(path), text)?;
     }
     Ok(())
