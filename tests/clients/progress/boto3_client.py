@@ -1,7 +1,7 @@
 """Applications on boto3: `boto3_client.py produce|poll STREAM CALL_MS`.
 
 `produce` puts each input line under its first word, and prints `flushed` for each. `poll` prints each record's data.
-Both repeat a call that has failed after the SDK's retries. They have the settings of docs/operations/faults.md.
+Both repeat a call that has failed after the SDK's retries. They have the settings of docs/guides/clients.md.
 """
 
 import os

@@ -2,7 +2,7 @@
 //
 //     ReportingProducer TLS_ENDPOINT STREAM
 //
-// It has the settings of docs/operations/faults.md.
+// It has the settings of docs/guides/clients.md.
 
 import java.net.URI;
 import java.nio.charset.StandardCharsets;
