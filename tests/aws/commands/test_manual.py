@@ -25,7 +25,7 @@ GUIDES = [
     "docs/guides/streams-as-code.md",
     "docs/guides/scaling.md",
     "docs/guides/distribution.md",
-    "docs/guides/fan-out.md",
+    "docs/guides/kcl.md#Enhanced fan-out",
     "docs/guides/queues.md",
     "docs/operations/tls-and-keys.md#Encrypt a stream",
     "docs/guides/channels.md",

@@ -1,4 +1,4 @@
-"""Runs the programs of docs/guides/handlers.md as they are printed."""
+"""Runs the programs of docs/guides/consuming.md as they are printed."""
 
 import json
 import re
@@ -17,7 +17,7 @@ from data_commands import Commands
 from node import binary
 from python_library import FOLDER
 
-PAGE = (programs.ROOT / "docs/guides/handlers.md").read_text()
+PAGE = (programs.ROOT / "docs/guides/consuming.md").read_text().split("\n## Write a handler\n")[1]
 FIRST_DEPOSIT = b'{"account": "ann", "cents": 250}'
 
 
@@ -45,7 +45,7 @@ class _Guide(ExitStack):
         return json.loads(lines[-1])["sequence_number"]
 
     def code(self, heading):
-        return re.search("```python\n(.*?)```", PAGE.split(f"\n## {heading}\n")[1], re.DOTALL)[1]
+        return re.search("```python\n(.*?)```", PAGE.split(f"\n### {heading}\n")[1], re.DOTALL)[1]
 
     def place(self, **variables):
         return {"cwd": self.folder, "env": self.commands.environment | variables}
