@@ -1,4 +1,4 @@
-"""A worker of a consumer group: `python consumer.py ADDRESS,... STREAM GROUP WORKER`. See docs/guides/grpc.md."""
+"""A worker of a consumer group: `python consumer.py ADDRESS,... STREAM GROUP WORKER`. See docs/guides/libraries.md."""
 
 import signal
 import sys

@@ -1,4 +1,4 @@
-"""Stores each input line `KEY DATA` once: `python producer.py ADDRESS,... STREAM`. See docs/guides/grpc.md."""
+"""Stores each input line `KEY DATA` once: `python producer.py ADDRESS,... STREAM`. See docs/guides/libraries.md."""
 
 import contextlib
 import sys

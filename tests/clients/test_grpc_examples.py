@@ -140,7 +140,7 @@ def an_invalid_record_an_expired_session_and_a_revoked_one_each_end_with_their_o
 
 
 def the_guide_prints_what_it_shows_and_its_resend_loop_stops_at_an_invalid_record(node):
-    guide = (grpc_stubs.ROOT / "docs/guides/grpc.md").read_text().split("## Generate Python stubs")[1]
+    guide = (grpc_stubs.ROOT / "docs/reference/grpc.md").read_text().split("\n## Write a client\n")[1].split("\n## ")[0]
     program = "".join(re.findall(r"```python\n(.*?)```", guide, re.DOTALL)) + "store({3: bytes(2 << 20)})"
     command = [sys.executable, "-c", program.replace("127.0.0.1:4567", node.api.removeprefix("http://"))]
     done = subprocess.run(

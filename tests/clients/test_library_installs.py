@@ -14,11 +14,11 @@ import typescript_library
 from programs import ROOT
 from tls_cluster import start_with_tls
 
-GUIDE = "docs/guides/grpc.md"
+GUIDE = "docs/guides/libraries.md"
 
 
 def _block(language, heading, page=GUIDE):
-    section = (ROOT / page).read_text().split(f"\n## {heading}\n")[1]
+    section = (ROOT / page).read_text().split(f"# {heading}\n")[1]
     return re.search(f"```{language}\n(.*?)```", section, re.DOTALL)[1]
 
 
@@ -87,7 +87,7 @@ def a_new_go_module_runs_the_guides_program_also_with_stubs_of_another_version(s
     (folder / "main.go").write_text(_block("go", "Go"))
     assert shell(_block("sh", "Go")) == _block("text", "Python")
 
-    shell(_block("text", "Generate Go stubs"))
+    shell(_block("text", "Generate Go stubs", "docs/reference/grpc.md"))
     shell("sh $CLONE/examples/grpc-go/generate.sh $CLONE/proto python -m grpc_tools.protoc")
     (folder / "stubs.go").write_text('package main\n\nimport _ "shipments/anabranchv1"\n')
     assert shell("go mod tidy; go run .") == _block("text", "Python")

@@ -1,4 +1,4 @@
-// A worker of a consumer group: `go run ./consumer ADDRESS,... STREAM GROUP WORKER`. See docs/guides/grpc.md.
+// A worker of a consumer group: `go run ./consumer ADDRESS,... STREAM GROUP WORKER`. See docs/guides/libraries.md.
 package main
 
 import (

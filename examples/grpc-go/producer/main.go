@@ -1,4 +1,4 @@
-// Stores each input line `KEY DATA` once: `go run ./producer ADDRESS,... STREAM`. See docs/guides/grpc.md.
+// Stores each input line `KEY DATA` once: `go run ./producer ADDRESS,... STREAM`. See docs/guides/libraries.md.
 package main
 
 import (

@@ -1,4 +1,4 @@
-"""The forwarding programs of docs/guides/grpc.md, from the guide's own text."""
+"""The forwarding programs of docs/guides/libraries.md, from the guide's own text."""
 
 import random
 import sys

@@ -1,4 +1,4 @@
-"""The programs of docs/guides/grpc.md."""
+"""The programs of docs/guides/libraries.md."""
 
 import re
 import shutil
@@ -10,7 +10,7 @@ from programs import ROOT
 
 
 def program(language: str, heading: str) -> str:
-    section = (ROOT / "docs/guides/grpc.md").read_text().split(f"\n## {heading}\n")[1]
+    section = (ROOT / "docs/guides/libraries.md").read_text().split(f"\n## {heading}\n")[1]
     return re.findall(f"```{language}\n(.*?)```", section, re.DOTALL)[0]
 
 
