@@ -24,7 +24,6 @@ GUIDES = [
     "docs/guides/on-call.md",
     "docs/guides/streams-as-code.md",
     "docs/guides/scaling.md",
-    "docs/guides/distribution.md",
     "docs/guides/kcl.md#Enhanced fan-out",
     "docs/guides/queues.md",
     "docs/operations/tls-and-keys.md#Encrypt a stream",
