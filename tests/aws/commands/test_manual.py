@@ -20,9 +20,7 @@ ROOT = Path(__file__).resolve().parents[3]
 GUIDES = [
     "docs/getting-started.md",
     "docs/guides/clients.md",
-    "docs/guides/recipes.md",
-    "docs/guides/on-call.md",
-    "docs/guides/streams-as-code.md",
+    "docs/guides/command-line.md",
     "docs/guides/scaling.md",
     "docs/guides/kcl.md#Enhanced fan-out",
     "docs/guides/queues.md",

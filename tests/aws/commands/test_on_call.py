@@ -1,4 +1,4 @@
-"""The commands of docs/guides/on-call.md, in the cases that the guide does not show."""
+"""The commands of docs/guides/command-line.md, in the cases that the guide does not show."""
 
 import json
 import os
