@@ -1,4 +1,4 @@
-# Three nodes on one machine. See docs/operations/containers.md.
+# Three nodes on one machine. See docs/operations/install.md.
 name: anabranch
 
 x-environment: &environment

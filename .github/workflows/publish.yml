@@ -1,4 +1,4 @@
-# Pushes the image and the chart when the owner publishes a drafted release. See docs/operations/packages.md.
+# Pushes the image and the chart when the owner publishes a drafted release. See docs/internals/releases.md.
 name: Publish
 
 on:

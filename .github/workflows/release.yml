@@ -1,4 +1,4 @@
-# docs/operations/packages.md describes the steps. A manual run on a branch builds everything, and creates no release.
+# docs/internals/releases.md describes the steps. A manual run on a branch builds everything, and creates no release.
 name: Release
 
 on:
