@@ -1,5 +1,5 @@
 # Three zones, required TLS, users, master keys, the tier, a continuous backup and alerts.
-# docs/operations/kubernetes-production.md creates the Secrets, and a second file with the names of your site.
+# docs/operations/kubernetes.md creates the Secrets, and a second file with the names of your site.
 
 # Keep it a multiple of three, because each zone stores one copy of every record.
 replicas: 3

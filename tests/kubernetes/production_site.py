@@ -1,4 +1,4 @@
-"""Follows docs/operations/kubernetes-production.md, by running its commands as they are written."""
+"""Follows docs/operations/kubernetes.md, by running its commands as they are written."""
 
 import json
 import os
@@ -13,7 +13,7 @@ import yaml
 from authorities import Authority
 from node import binary, clean_environment
 
-PAGE = programs.ROOT / "docs/operations/kubernetes-production.md"
+PAGE = programs.ROOT / "docs/operations/kubernetes.md"
 HOST = "streams.example.com"
 
 
@@ -49,7 +49,7 @@ class Site:
 
     def blocks(self, heading):
         """The code below a heading, with the test's object store."""
-        section = PAGE.read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+        section = PAGE.read_text().split(f"\n### {heading}\n")[1].split("\n##")[0]
         section = section.replace("STORE_KEY", seaweed.ACCESS_KEY).replace("STORE_SECRET", seaweed.SECRET_KEY)
         section = section.replace("https://store.example.com", self.store_url)
         section = section.replace("s3://records/", f"s3://{seaweed.BUCKET}/records/")

@@ -11,7 +11,7 @@ from cluster import free_address
 from deployment.test_chart import _config, _config_maps, _helm, _job, _pods, _render, _run
 from tls_server import REGION, TlsServer
 
-PAGE = programs.ROOT / "docs/operations/kubernetes-production.md"
+PAGE = programs.ROOT / "docs/operations/kubernetes.md"
 
 
 def _merged(old, new):
@@ -22,7 +22,7 @@ def _merged(old, new):
 
 def _values(**changes):
     production = yaml.safe_load((programs.CHART / "values-production.yaml").read_text())
-    site = yaml.safe_load(re.search("```yaml\n(.*?)```", PAGE.read_text(), re.DOTALL)[1])
+    site = yaml.safe_load(re.search("Describe your site.*?```yaml\n(.*?)```", PAGE.read_text(), re.DOTALL)[1])
     own = {"config": {"region": REGION}, "tls": {"existingSecret": "peers"}}
     return _merged(_merged(_merged(production, site), own), changes)
 
