@@ -18,7 +18,7 @@ from otlp import Collector
 
 pytestmark = [pytest.mark.slow]
 
-GUIDE = "guides/tracing.md"
+GUIDE = "operations/traces.md"
 PEER_PUT = "anabranch.peer.v1.StorageCalls/Put"
 
 
@@ -59,7 +59,7 @@ def jaeger_returns_one_trace_from_the_application_to_the_sync_of_the_log(tmp_pat
 def _bill(folder, variables, orders):
     """Runs the guide's consumer until it has printed `orders` lines, and stops it while it is idle."""
     program = folder / "billing.py"
-    program.write_text(instrumented.code_blocks(GUIDE, "python")[1])
+    program.write_text(instrumented.code_blocks(GUIDE, "python")[2])
     pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
     with subprocess.Popen(instrumented.command(GUIDE, program), env=variables, **pipes) as worker, ThreadPoolExecutor() as pool:
         try:
@@ -75,7 +75,7 @@ def _bill(folder, variables, orders):
 def a_payload_carries_each_orders_trace_from_the_producer_to_the_worker(traced_node, collector, tmp_path):
     variables = instrumented.environment(traced_node.api, collector.url)
     program = tmp_path / "checkout.py"
-    program.write_text(instrumented.code_blocks(GUIDE, "python")[0])
+    program.write_text(instrumented.code_blocks(GUIDE, "python")[1])
     assert programs.run(*instrumented.command(GUIDE, program), env=variables).stderr == ""
     clients.kinesis(traced_node.api).put_record(StreamName="orders", PartitionKey="ann", Data=json.dumps({"item": "plums"}))
     assert _bill(tmp_path, variables, 3) == (["apples", "pears", "plums"], "")

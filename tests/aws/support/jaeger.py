@@ -1,4 +1,4 @@
-"""A real Jaeger on free ports of loopback, and the monitoring page's steps that fill it.
+"""A real Jaeger on free ports of loopback, and the manual's steps that fill it.
 
 conda-forge's Jaeger is older than OTLP's receiver. The tests' collector therefore passes each span on in Zipkin's
 format.
@@ -17,7 +17,7 @@ import otlp
 import programs
 from cluster import Cluster, free_address, page, wait_until
 
-PAGE = "operations/monitoring.md"
+PAGE = "operations/traces.md"
 _KINDS = {otlp.SERVER: "SERVER", otlp.CLIENT: "CLIENT", otlp.PRODUCER: "PRODUCER", otlp.CONSUMER: "CONSUMER"}
 # Each listens on all interfaces by default.
 _LISTENERS = [
