@@ -28,7 +28,7 @@ def _wait_for_backup(release: Release, records: int) -> None:
 
 
 def _run_job(release: Release, name: str, *arguments: str) -> None:
-    """Runs a command as docs/operations/disaster-recovery.md describes."""
+    """Runs a command as docs/operations/backups.md describes."""
     source = f"--from=cronjob/{release.name}-backup"
     job = json.loads(release.kubectl("create", "job", name, source, "--dry-run=client", "--output=json"))
     job["spec"]["template"]["spec"]["containers"][0]["args"] = arguments

@@ -11,7 +11,7 @@ from channels import archive
 from data_commands import SECONDS_MAX, Commands
 from node import binary
 
-PAGE = Path(__file__).resolve().parents[3] / "docs/operations/disaster-recovery.md"
+PAGE = Path(__file__).resolve().parents[3] / "docs/operations/backups.md"
 PROBES = """
 anabranch tail orders --from start --exit-at-end
 if AWS_ACCESS_KEY_ID=any AWS_SECRET_ACCESS_KEY=any anabranch tail orders --from start --exit-at-end; then false; fi
@@ -28,7 +28,7 @@ def the_drill_serves_the_decrypted_records_only_to_its_own_key(start_node, tmp_p
 
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
-    [script] = re.findall(r"### Run a drill.*?```sh\n(.*?)```", PAGE.read_text(), re.DOTALL)
+    [script] = re.findall(r"## Run a drill.*?```sh\n(.*?)```", PAGE.read_text(), re.DOTALL)
     script = script.replace("14567", str(port)).replace("COPY_OF_THE_KEY_FILE", f"{node.data_dir}/master-keys")
     script = "trap 'kill $!' ERR\n" + script.replace("anabranch stream ls\n", PROBES)
     (tmp_path / "anabranch").symlink_to(binary())

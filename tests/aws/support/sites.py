@@ -1,4 +1,4 @@
-"""A site of three servers, with the commands of docs/operations/second-site.md."""
+"""A site of three servers, with the commands of docs/operations/disaster-recovery.md."""
 
 import json
 from pathlib import Path

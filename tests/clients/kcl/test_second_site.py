@@ -1,4 +1,4 @@
-"""Follows docs/operations/second-site.md from site A to site B and back, with KCL 3 and SeaweedFS."""
+"""Follows docs/operations/disaster-recovery.md from site A to site B and back, with KCL 3 and SeaweedFS."""
 
 import contextlib
 from pathlib import Path
