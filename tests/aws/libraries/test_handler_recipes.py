@@ -1,5 +1,7 @@
 """Runs the programs of docs/guides/consuming.md as they are printed."""
 
+import base64
+import gzip
 import json
 import re
 import shutil
@@ -167,3 +169,16 @@ def bad_records_become_dead_letters_and_the_shard_continues(guide):
     assert [worker.stdout.readline() for _ in range(2)] == [b"250\n", b"3\n"]
     _stop(worker)
     assert guide.commands.output("tail", "deposits-dead", "--from=start", "--exit-at-end").splitlines() == bad
+
+
+def gzip_records_are_expanded_and_corrupt_or_huge_ones_become_dead_letters(guide):
+    good = gzip.compress(b"first\nsecond\n")
+    bad = [good[:-4], good[:-8] + bytes(8), good[:10] + b"\xff" * 20, gzip.compress(bytes(17 << 20))]
+    for data in [good, *bad, gzip.compress(b"third\n") + gzip.compress(b"fourth")]:
+        guide.put([data], "--input=file")
+    worker = guide.start("Read gzip records")
+    printed = [worker.stdout.readline().strip() for _ in range(5)]
+    assert printed == [FIRST_DEPOSIT, b"first", b"second", b"third", b"fourth"]
+    _stop(worker)
+    dead = guide.commands.output("tail", "deposits-dead", "--from=start", "--exit-at-end", "--output=json")
+    assert [base64.b64decode(json.loads(line)["data_base64"]) for line in dead.splitlines()] == bad
