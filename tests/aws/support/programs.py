@@ -124,6 +124,24 @@ def confluent_kafka():
     return _find("bin/python", "confluent-kafka-2.17.0", ".", sys.executable, _install_in_environment)
 
 
+def postgresql(folder: Path) -> Path:
+    """The folder of its programs: Debian's, or else a new installation below `folder`.
+
+    The server does not run as root, and another user may not reach the target directory.
+    """
+    if installed := list(Path("/usr/lib/postgresql").glob("*/bin/postgres")):
+        return max(installed).parent
+    if not shutil.which("micromamba"):
+        pytest.skip("PostgreSQL is missing: install Debian's, or micromamba, with which the tests fetch it")
+    _install_from_conda(prefix := folder / "postgresql-18.6")
+    return prefix / "bin"
+
+
+def psycopg() -> str:
+    """A folder for `PYTHONPATH`."""
+    return str(Path(_find("psycopg/__init__.py", "psycopg-3.3.11", ".", sys.executable, _install_psycopg)).parents[1])
+
+
 def logrotate():
     return _find("logrotate", "logrotate", "usr/sbin", "apt-get", _install_logrotate)
 
@@ -183,6 +201,10 @@ def _install_opentelemetry(prefix):
     """It uses boto3, grpcio and protobuf of the tests' own environment."""
     pins = Path(__file__).with_name("opentelemetry-requirements.txt")
     run(sys.executable, "-m", "pip", "install", "--no-deps", "--target", prefix, "--requirement", pins)
+
+
+def _install_psycopg(prefix: Path) -> None:
+    run(sys.executable, "-m", "pip", "install", "--target", prefix, prefix.name.replace("-", "[binary]=="))
 
 
 def _install_prometheus(prefix):
