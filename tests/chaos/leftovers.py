@@ -11,7 +11,7 @@ from pathlib import Path
 import history
 import node
 
-# A directory with the state of a group. Source: docs/internals/formats/store.md.
+# A directory with the state of a group. Source: docs/internals/formats/storage.md#the-store.
 STATE = re.compile(r"(?P<group>\d{5,})(\.\d+)?")
 # So much of a record is not in a log by chance; a multiple of three, so that base64 does not pad it.
 RECORD_PART = history.FILLER * 24

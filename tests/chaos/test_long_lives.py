@@ -28,7 +28,7 @@ WRITERS = 3
 RECORD_HEAD_BYTES = 60
 # Nodes connect to each other when they first have something to say.
 DESCRIPTORS_MORE_MAX = 8
-# The budget and the block cache of a node. Source: docs/internals/adr/0008-memory.md.
+# The budget and the block cache of a node. Source: docs/internals/design/memory.md.
 GROWTH_BYTES_MAX = 448 * MIB
 
 

@@ -10,7 +10,7 @@ use std::process::ExitCode;
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// jemalloc's settings. The memory budget depends on them (docs/internals/adr/0008-memory.md).
+/// jemalloc's settings. The memory budget depends on them (docs/internals/design/memory.md).
 ///
 /// Small allocations have four arenas, and large buffers share one with huge pages. A background thread
 /// returns free pages to the system within ten seconds. Until then, new buffers reuse them, and the kernel need not

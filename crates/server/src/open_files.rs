@@ -12,7 +12,7 @@ use rustix::process::{Resource, getrlimit};
 use std::sync::Arc;
 
 /// The data groups per node in a cluster of three or more, regardless of `groups`: two groups per node with three
-/// replicas each. Source: docs/internals/adr/0007-membership.md.
+/// replicas each. Source: docs/internals/design/membership.md.
 const GROUPS_MIN: u32 = 6;
 /// The connections of this many members, in and out, fit in the fixed reserves.
 const MEMBERS_COVERED: u64 = 9;

@@ -1,6 +1,6 @@
 """`cargo xtask bench backup`: the lag of a continuous backup, and two restores. It prints figures and checks none.
 
-docs/benchmarks/features.md describes the method.
+docs/benchmarks/README.md#backup-and-restore describes the method.
 """
 
 import base64

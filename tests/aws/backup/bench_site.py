@@ -1,6 +1,6 @@
 """`cargo xtask bench site`: the time and the loss of a switch to a second site. It prints figures and checks none.
 
-docs/benchmarks/features.md describes the method.
+docs/benchmarks/README.md#second-site describes the method.
 """
 
 import contextlib

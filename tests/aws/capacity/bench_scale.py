@@ -1,6 +1,6 @@
 """`cargo xtask bench scale`: the rate that an existing stream accepts while its cluster grows from 3 to 12 nodes.
 
-docs/benchmarks/features.md describes the method.
+docs/benchmarks/README.md#scale-out describes the method.
 """
 
 import os

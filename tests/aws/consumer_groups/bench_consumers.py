@@ -1,6 +1,6 @@
 """`cargo xtask bench consumers`: how fast coordination and group reads are. It prints figures and judges none.
 
-docs/benchmarks/features.md describes the method.
+docs/benchmarks/README.md#consumer-groups-and-tables describes the method.
 """
 
 import asyncio

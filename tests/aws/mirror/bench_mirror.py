@@ -1,6 +1,6 @@
 """`cargo xtask bench mirror`: the rate, memory and lag of a mirror between two nodes. It prints figures and checks none.
 
-docs/benchmarks/features.md describes the method.
+docs/benchmarks/README.md#mirror describes the method.
 """
 
 import base64

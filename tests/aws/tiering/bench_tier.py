@@ -1,6 +1,6 @@
 """`cargo xtask bench tier`: the cost of uploads, and the speed of reads from the tier.
 
-docs/benchmarks/features.md describes the method.
+docs/benchmarks/README.md#tiering describes the method.
 """
 
 import json

@@ -1,6 +1,6 @@
 """`cargo xtask bench clients`: our clients against KPL and MultiLangDaemon. It prints figures and checks none.
 
-docs/benchmarks/features.md describes the method.
+docs/benchmarks/README.md#producer-daemon-and-agent describes the method.
 """
 
 import contextlib

@@ -1,7 +1,7 @@
 """`cargo xtask bench libraries`: our clients against AWS's SDKs and against Kafka's best clients, by turns.
 
 With `BENCH_AGAINST`, a Git revision, the libraries run against those of that revision instead.
-docs/benchmarks/features.md describes the other variables.
+docs/benchmarks/README.md#client-libraries describes the other variables.
 """
 
 import contextlib

@@ -1,5 +1,5 @@
 //! Crashes one role at each step of successive reshards, while clients write and read
-//! (docs/internals/adr/0010-resharding.md).
+//! (docs/internals/design/resharding.md).
 //!
 //! A node crashes between two ticks. By then the step has been reached, and the next one is several ticks away.
 

@@ -45,7 +45,7 @@ enum Corruption {
     Done,
 }
 
-/// A batch in a log segment. See docs/internals/formats/walog.md.
+/// A batch in a log segment. See docs/internals/formats/storage.md#the-shared-log.
 struct Batch {
     ordinal: u64,
     segment: PathBuf,

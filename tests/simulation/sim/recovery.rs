@@ -1,4 +1,5 @@
-//! Loses the majority of a group for ever, and recovers it in place (docs/internals/adr/0028-recovery.md).
+//! Loses the majority of a group for ever, and recovers it in place
+//! (docs/internals/design/recovery.md#recovery-in-place).
 //!
 //! The survivor is down while its group acknowledges records and a split, so it lacks both. Nodes crash during the
 //! recovery, and the lost ones return together at the end. In a run with group splits, the survivor goes down at a

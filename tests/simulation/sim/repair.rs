@@ -1,4 +1,4 @@
-//! The faults that the cluster must repair by itself (docs/internals/adr/0017-repair.md).
+//! The faults that the cluster must repair by itself (docs/internals/design/recovery.md#repair).
 
 use crate::cluster::Cluster;
 use crate::operator::member_at;

@@ -1,5 +1,5 @@
 //! Restores a node from an old image of its disk, at the moment when that would lose acknowledged records
-//! (docs/internals/adr/0018-restored-disks.md).
+//! (docs/internals/design/recovery.md#restored-disks).
 //!
 //! The images are taken before the outage of one node. That node then lacks the records that were acknowledged during
 //! the outage, and so does the restored one. Together they would be a majority while a third node is down.

@@ -1,4 +1,4 @@
-//! The three times by which reads and transfers are judged (docs/internals/adr/0008-memory.md#times).
+//! The three times by which reads and transfers are judged (docs/internals/design/memory.md#times).
 
 use std::time::Duration;
 

@@ -8,7 +8,7 @@
 //! machine and network traits. `replica` handles incoming messages.
 //!
 //! A label such as I12 names an invariant in docs/guarantees.md. One such as D5 names a design principle in
-//! docs/internals/adr/README.md.
+//! docs/internals/README.md.
 
 mod error;
 #[cfg(feature = "fuzzing")]

@@ -1,4 +1,4 @@
-//! Wire format of the requests between replicas (docs/internals/formats/consensus.md).
+//! Wire format of the requests between replicas (docs/internals/formats/replication.md).
 //!
 //! Integers are little-endian. `log id` is term u64, index u64. `optional` is a byte, 0 or 1, followed by the value if
 //! it is 1. `vote` is term u64, voted for u64, committed u8.

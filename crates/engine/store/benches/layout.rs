@@ -1,4 +1,4 @@
-//! Benchmarks of state layouts, for docs/internals/adr/0002-state-layout.md.
+//! Benchmarks of state layouts, for docs/internals/design/storage.md#the-store.
 //!
 //! ```text
 //! cargo bench --profile dev -p anabranch-store --bench layout -- <what> [--flag value …]

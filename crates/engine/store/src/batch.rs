@@ -112,7 +112,7 @@ impl Batch {
     /// Removes every key with `from <= key < to_exclusive`. An empty range is ignored.
     ///
     /// Each range tombstone slows later reads of the column family slightly. Use this only for rare events such as
-    /// deleting a stream (docs/internals/adr/0002-state-layout.md).
+    /// deleting a stream (docs/internals/design/storage.md#the-store).
     pub fn delete_range(&mut self, family: Family, from: &[u8], to_exclusive: &[u8]) {
         if from >= to_exclusive {
             return;

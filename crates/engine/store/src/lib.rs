@@ -11,7 +11,7 @@
 //! callers must choose a suitable thread.
 //!
 //! A label such as I12 names an invariant in docs/guarantees.md. One such as D5 names a design principle in
-//! docs/internals/adr/README.md.
+//! docs/internals/README.md.
 
 #![cfg_attr(not(feature = "rocksdb"), allow(dead_code, reason = "shared types have parts that only `rocks` uses"))]
 
@@ -40,5 +40,5 @@ pub use stats::StoreStats;
 pub use store::{Direction, Found, FoundVisitor, Store, Visitor};
 
 /// Version of the on-disk format this build writes and the newest it opens (D15).
-/// The layout is described in docs/internals/formats/store.md.
+/// The layout is described in docs/internals/formats/storage.md#the-store.
 pub const FORMAT_VERSION: u32 = 1;

@@ -1,4 +1,4 @@
-//! The on-disk format, as described in docs/internals/formats/walog.md.
+//! The on-disk format, as described in docs/internals/formats/storage.md#the-shared-log.
 
 pub(crate) mod batch;
 pub(crate) mod frame;

@@ -9,10 +9,10 @@
 //! *witness* is an empty batch written for that purpose. A *hole* is an entry whose body is lost.
 //!
 //! Start with [`Walog`] and [`GroupLog`], then read `state.rs`, `writer.rs` and `recovery.rs`. The design is in
-//! docs/internals/adr/0001-shared-log.md and the format in docs/internals/formats/walog.md.
+//! docs/internals/design/storage.md#the-shared-log and the format in docs/internals/formats/storage.md#the-shared-log.
 //!
 //! A label such as I12 names an invariant in docs/guarantees.md. One such as D5 names a design principle in
-//! docs/internals/adr/README.md.
+//! docs/internals/README.md.
 
 mod aligned;
 mod cache;

@@ -1,4 +1,5 @@
-//! Keeps the time from a backup to its restore from ageing the records (docs/internals/adr/0033-running-time.md).
+//! Keeps the time from a backup to its restore from ageing the records
+//! (docs/internals/design/retention.md#running-time).
 
 use crate::call::Call;
 use crate::error::BackupError;

@@ -1,4 +1,5 @@
-//! Decides whether a stream descends from the one in an earlier backup (docs/internals/adr/0019-backup.md#lost-histories).
+//! Decides whether a stream descends from the one in an earlier backup
+//! (docs/internals/design/backup.md#lost-histories).
 //!
 //! A recovery or a restored disk can undo a reshard, a trim or an expiry, and still keep each shard's last record.
 

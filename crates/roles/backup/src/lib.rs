@@ -1,4 +1,4 @@
-//! Backup and restore (docs/internals/adr/0019-backup.md).
+//! Backup and restore (docs/internals/design/backup.md).
 //!
 //! A command runs a [`Job`], which moves data between a [`Repository`] and one node. That node's [`BackupService`]
 //! forwards each call to the leader of the group concerned. Nodes never connect to the repository.

@@ -1,4 +1,4 @@
-//! The part of a backup that only names objects of the tier (docs/internals/adr/0032-tiering.md#backups).
+//! The part of a backup that only names objects of the tier (docs/internals/design/tiering.md#backups).
 
 mod adopt;
 mod check;

@@ -1,4 +1,4 @@
-//! Turns the data directories of stopped nodes into an ordinary backup (docs/internals/adr/0019-backup.md#salvage).
+//! Turns the data directories of stopped nodes into an ordinary backup (docs/internals/design/backup.md#salvage).
 //!
 //! The result is the union of the survivors and the location's newest backup, which may be ahead of them. So survivors
 //! on different machines can be added one after the other.

@@ -1,4 +1,5 @@
-//! Detects that this node's data directory was restored from an old copy (docs/internals/adr/0018-restored-disks.md).
+//! Detects that this node's data directory was restored from an old copy
+//! (docs/internals/design/recovery.md#restored-disks).
 //!
 //! A node has one epoch for each peer. It raises that epoch whenever the peer accepts it, and announces an epoch only
 //! after syncing it. A peer therefore never remembers more than the node has on disk, unless the disk went back in time.

@@ -8,7 +8,7 @@
 //! the network.
 //!
 //! A label such as I12 names an invariant in docs/guarantees.md. One such as D5 names a design principle in
-//! docs/internals/adr/README.md.
+//! docs/internals/README.md.
 
 mod call_deadline;
 mod collect;

@@ -1,7 +1,7 @@
 //! The network between nodes: one listener, and per peer two links for Raft and a few connections for gRPC.
 //!
 //! Roles use it only through [`crate::StorageNode`], [`crate::MetadataNode`] and the consensus `Transport`. Nothing
-//! here retries a call. See docs/internals/adr/0004-peer-transport.md.
+//! here retries a call. See docs/internals/design/peers.md.
 
 mod charged;
 mod checksummed;

@@ -1,4 +1,4 @@
-//! Delivers the records of channels to S3-compatible stores (docs/internals/adr/0025-channels.md).
+//! Delivers the records of channels to S3-compatible stores (docs/internals/design/consumers.md#channels).
 //!
 //! Start with `step.rs`, which keeps each record in one object. `worker.rs` decides which node takes a step, and when.
 

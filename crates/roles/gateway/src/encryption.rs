@@ -1,7 +1,7 @@
 //! Server-side encryption: the operations that switch it, and the encryption and decryption of records.
 //!
-//! The layers below the gateway see only ciphertext. docs/internals/adr/0013-encryption.md covers switching, retries
-//! and limits.
+//! The layers below the gateway see only ciphertext. docs/internals/design/security.md#encryption-at-rest covers
+//! switching, retries and limits.
 
 mod data_keys;
 mod decrypt;

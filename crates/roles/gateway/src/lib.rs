@@ -6,7 +6,7 @@
 //! Start with `service.rs`, which maps operations to handlers, then `records/put_records.rs` for the write path.
 //!
 //! A label such as I12 names an invariant in docs/guarantees.md. One such as D5 names a design principle in
-//! docs/internals/adr/README.md.
+//! docs/internals/README.md.
 
 mod account;
 mod attachments;

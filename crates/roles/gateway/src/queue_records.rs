@@ -1,4 +1,4 @@
-//! The operations on a queue's records (docs/internals/adr/0024-queues.md).
+//! The operations on a queue's records (docs/internals/design/consumers.md#queues).
 
 mod counts;
 pub(crate) mod handles;

@@ -1,4 +1,4 @@
-//! UpdateLocalRetention, VerifyTier and GiveUpTierRange (docs/internals/adr/0032-tiering.md).
+//! UpdateLocalRetention, VerifyTier and GiveUpTierRange (docs/internals/design/tiering.md).
 
 use crate::gateway::Gateway;
 use crate::records::get_shard_iterator::known_shard;

@@ -1,4 +1,4 @@
-//! TrimStream and DescribeTrim (docs/internals/adr/0030-trim.md).
+//! TrimStream and DescribeTrim (docs/internals/design/retention.md#trims).
 
 use crate::gateway::Gateway;
 use crate::{convert, resolve};

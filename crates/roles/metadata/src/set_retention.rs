@@ -1,8 +1,8 @@
 //! Sends a stream's new retention to its groups, then makes it visible in the catalog.
 //!
 //! Each step is idempotent and the pending change is in the catalog, so a new leader can resume it
-//! ([`crate::controllers::reconcile`]). docs/internals/adr/0011-retention.md explains the order. The start of
-//! encryption takes the same steps, with an unchanged period.
+//! ([`crate::controllers::reconcile`]). docs/internals/design/retention.md#changing-the-period explains the order. The
+//! start of encryption takes the same steps, with an unchanged period.
 
 use crate::delete_stream::groups_of;
 use crate::metadata::MetadataService;

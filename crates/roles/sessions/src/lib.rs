@@ -1,4 +1,5 @@
-//! IAM roles: decides who may assume one, and issues and verifies session tokens (ADR 0023).
+//! IAM roles: decides who may assume one, and issues and verifies session tokens
+//! (docs/internals/design/security.md#iam-roles).
 //!
 //! Nothing is stored or replicated. The server builds a [`Directory`] from each version of its users file.
 //!

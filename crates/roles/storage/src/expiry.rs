@@ -1,4 +1,4 @@
-//! Logs a group's running time, by which its records expire (docs/internals/adr/0033-running-time.md).
+//! Logs a group's running time, by which its records expire (docs/internals/design/retention.md#running-time).
 //!
 //! *Running time* is the time that the group's replicas have measured on monotonic clocks. A *tick* is the log entry
 //! that adds it. By itself, neither a shutdown nor a wall clock that jumps forward expires a record.

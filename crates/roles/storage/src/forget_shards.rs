@@ -1,4 +1,4 @@
-//! Removes the shards that have left the catalog from their group (docs/internals/adr/0010-resharding.md).
+//! Removes the shards that have left the catalog from their group (docs/internals/design/resharding.md).
 //!
 //! The leader compares the group with its own view at every tick, so no message can be lost. A stale view only delays
 //! the removal.

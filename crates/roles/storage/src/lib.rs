@@ -8,7 +8,7 @@
 //! `tier/replica.rs` and `queues/replica.rs`.
 //!
 //! A label such as I12 names an invariant in docs/guarantees.md. One such as D5 names a design principle in
-//! docs/internals/adr/README.md.
+//! docs/internals/README.md.
 
 mod backup;
 mod codec;

@@ -1,4 +1,4 @@
-//! Serves the queues of a data group's shards (docs/internals/adr/0024-queues.md).
+//! Serves the queues of a data group's shards (docs/internals/design/consumers.md#queues).
 //!
 //! The leader runs one [`Dispatcher`] for each queue that is in use. A group without queues does no work for them.
 

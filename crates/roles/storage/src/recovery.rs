@@ -1,4 +1,5 @@
-//! A survivor's steps in the recovery of its group (docs/internals/adr/0028-recovery.md). Each can be repeated.
+//! A survivor's steps in the recovery of its group (docs/internals/design/recovery.md#recovery-in-place). Each can be
+//! repeated.
 
 pub(crate) mod facts;
 mod resend;

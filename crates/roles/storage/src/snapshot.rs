@@ -1,4 +1,4 @@
-//! Snapshots that transfer only the chunks that the receiver lacks (docs/internals/adr/0005-snapshots.md).
+//! Snapshots that transfer only the chunks that the receiver lacks (docs/internals/design/replication.md#catching-up).
 //!
 //! Replicas flush independently, so their SST files differ. Their chunks do not, and a bucket only ever gains chunks.
 //! The sender therefore serves chunks from a copy of its store (`export`). The receiver adds them to a copy of its own

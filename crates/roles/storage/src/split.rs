@@ -1,4 +1,4 @@
-//! Moves some shards of a group to a new one on the same nodes (docs/internals/adr/0029-group-splits.md).
+//! Moves some shards of a group to a new one on the same nodes (docs/internals/design/membership.md#group-splits).
 //!
 //! Each node prepares a `seed` of the child when the catalog shows the split. The parent's `leader` then freezes the
 //! group, waits for every seed, and logs the verdict. `hold` delays the writes meanwhile.

@@ -1,5 +1,5 @@
 //! The replicas that corruption has stopped. The node continues without them, and reports them until the catalog
-//! retires them (ADR 0017).
+//! retires them (docs/internals/design/recovery.md#repair).
 
 use anabranch_cluster::GroupReport;
 use anabranch_consensus::AppliedState;

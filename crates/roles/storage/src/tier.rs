@@ -1,4 +1,4 @@
-//! Keeps the older records of tiered streams in object storage (docs/internals/adr/0032-tiering.md).
+//! Keeps the older records of tiered streams in object storage (docs/internals/design/tiering.md).
 //!
 //! A group's leader runs `upload`, `release`, `removal` and `extension`. Each node runs `marker`, `presence` and
 //! `adoption`, and one runs `sweep`. Readers start with a [`Lookup`], and get its page from the `cache`.

@@ -6,7 +6,7 @@ use anabranch_catalog::{NodeRole, NodeRoles};
 use anabranch_storage::StorageAllowances;
 use serde::Deserialize;
 
-/// The smallest budget that fits the largest request (docs/internals/adr/0008-memory.md).
+/// The smallest budget that fits the largest request (docs/internals/design/memory.md).
 pub(super) const BUDGET_BYTES_MIN: u64 = 176 * MIB;
 /// The largest budget that is derived from a limit. The rest serves better as page cache.
 const DERIVED_BUDGET_BYTES_MAX: u64 = 4_096 * MIB;

@@ -1,5 +1,5 @@
 //! Removes trimmed records from all of this node's files, and reports that to the catalog
-//! (docs/internals/adr/0030-trim.md).
+//! (docs/internals/design/retention.md#trims).
 
 use crate::data_dir::set_aside::{self, SetAside};
 use anabranch_catalog::{ReplicaState, ReportErasure, ShardMap};

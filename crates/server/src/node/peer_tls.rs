@@ -1,4 +1,5 @@
-//! TLS between nodes, behind the cluster crate's [`PeerNetwork`] and [`PeerListener`] (ADR 0035).
+//! TLS between nodes, behind the cluster crate's [`PeerNetwork`] and [`PeerListener`]
+//! (docs/internals/design/peers.md#encryption).
 //!
 //! A connection has one of three forms. With the operator's certificates, TLS verifies both ends. Without them, it is
 //! *bound*: the greeting proves that the other end of this very connection knows the secret. The third is plaintext.

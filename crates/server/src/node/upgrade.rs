@@ -1,4 +1,5 @@
-//! Keeps the cluster at its feature level after an upgrade, so that the older build can return (ADR 0027).
+//! Keeps the cluster at its feature level after an upgrade, so that the older build can return
+//! (docs/internals/design/upgrades.md).
 //!
 //! The catalog raises its level to the lowest that the nodes announce. An upgraded node therefore announces the
 //! cluster's level, until the wait ends or an operator finishes the upgrade. Each node announces only for itself.

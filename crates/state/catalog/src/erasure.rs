@@ -1,4 +1,5 @@
-//! The cluster's latest trim, and the nodes that have yet to erase its records (docs/internals/adr/0030-trim.md).
+//! The cluster's latest trim, and the nodes that have yet to erase its records
+//! (docs/internals/design/retention.md#trims).
 
 use crate::codec::fields;
 use crate::rows::{RowKey, encode_value};

@@ -9,7 +9,7 @@
 //! Start with the table in `commands.rs`, then `commands/create_stream.rs`.
 //!
 //! A label such as I12 names an invariant in docs/guarantees.md. One such as D5 names a design principle in
-//! docs/internals/adr/README.md.
+//! docs/internals/README.md.
 
 mod account;
 mod apply;

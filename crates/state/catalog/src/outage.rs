@@ -1,4 +1,4 @@
-//! The groups that have lost their majority, and the work that waits for them (docs/internals/adr/0007-membership.md).
+//! The groups that have lost their majority, and the work that waits for them (docs/internals/design/membership.md).
 
 use crate::cluster::group::Group;
 use crate::rows::{RowKey, encode_value};

@@ -4,7 +4,7 @@
 //! stop at any point. Zones and load rank the nodes, and a consistent hash ring breaks ties. A stored placement is
 //! never recomputed. [`Balancer`] and [`LeaderBalancer`] add the steps that depend on how long a load has lasted.
 //!
-//! docs/internals/adr/0007-membership.md explains the number of replicas.
+//! docs/internals/design/membership.md explains the number of replicas.
 
 mod balance;
 mod balancer;

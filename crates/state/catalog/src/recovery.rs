@@ -1,4 +1,5 @@
-//! The state of the recovery of groups that have lost their majority (docs/internals/adr/0028-recovery.md).
+//! The state of the recovery of groups that have lost their majority
+//! (docs/internals/design/recovery.md#recovery-in-place).
 
 use crate::catalog::Catalog;
 use crate::cluster::group::Replica;
@@ -52,7 +53,7 @@ impl RowValue for Recovery {
     }
 }
 
-/// A recovery of the catalog itself (docs/internals/adr/0028-recovery.md#the-catalog).
+/// A recovery of the catalog itself (docs/internals/design/recovery.md#the-catalog).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CatalogRecovery {
     pub generation: u8,

@@ -1,4 +1,4 @@
-//! The state of a restore from a backup (docs/internals/adr/0019-backup.md).
+//! The state of a restore from a backup (docs/internals/design/backup.md).
 //!
 //! A restore reserves names: all of them, or those of its chosen streams. They are free when it begins, and no stream
 //! can be created under one until it has ended. Every stream with a reserved name is therefore incomplete, and the

@@ -1,5 +1,5 @@
 //! The cluster's object storage for old records, and the folders that wait for their deletion
-//! (docs/internals/adr/0032-tiering.md).
+//! (docs/internals/design/tiering.md).
 
 use crate::codec::{fields, variants};
 use crate::rows::{RowKey, encode_value};

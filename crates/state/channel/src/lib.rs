@@ -1,9 +1,9 @@
-//! The pure parts of delivery to S3 (docs/internals/adr/0025-channels.md).
+//! The pure parts of delivery to S3 (docs/internals/design/consumers.md#channels).
 //!
 //! [`Channels`] is the replicated progress of all channels. [`Destination`] names their objects.
 //!
-//! Commands and rows are stored in the `postcard` encoding (docs/internals/formats/channel.md). Never reorder or add
-//! fields. Add a variant at the end of its enum instead.
+//! Commands and rows are stored in the `postcard` encoding (docs/internals/formats/coordination.md#channels). Never
+//! reorder or add fields. Add a variant at the end of its enum instead.
 
 mod bucket_client;
 mod channels;

@@ -1,7 +1,8 @@
 //! The scaling rules and thresholds for on-demand streams.
 //!
 //! [`plan`] is a pure function from the open shards and their load to splits and merges. `load_meter.rs` measures the
-//! load, and the catalog's controllers execute the plan. The reasons are in docs/internals/adr/0014-on-demand.md.
+//! load, and the catalog's controllers execute the plan. The reasons are in
+//! docs/internals/design/resharding.md#on-demand-streams.
 
 use crate::load_meter::QUIET_BELOW_PER_MILLE;
 use crate::shard_load::ShardLoad;

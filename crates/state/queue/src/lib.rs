@@ -1,8 +1,8 @@
 //! The state machine of a data group's queues: a cursor per shard, and the records that were delivered but not
 //! acknowledged. It is a pure function of the group's log (D5), and holds no record data.
 //!
-//! Start with [`Queue`], which applies a [`Batch`]. The layouts are in docs/internals/formats/queue.md, and the reasons
-//! in docs/internals/adr/0024-queues.md.
+//! Start with [`Queue`], which applies a [`Batch`]. The layouts are in docs/internals/formats/shard.md#queues, and the
+//! reasons in docs/internals/design/consumers.md#queues.
 
 mod call;
 mod codec;

@@ -7,7 +7,7 @@
 //! state from the stored rows. All layouts are in docs/internals/formats/shard.md.
 //!
 //! A label such as I12 names an invariant in docs/guarantees.md. One such as D5 names a design principle in
-//! docs/internals/adr/README.md.
+//! docs/internals/README.md.
 
 mod chunk;
 mod chunk_key;

@@ -1,4 +1,4 @@
-//! A shard's records in object storage (docs/internals/adr/0032-tiering.md).
+//! A shard's records in object storage (docs/internals/design/tiering.md).
 //!
 //! The [`row::TierRow`] states which objects exist. A reader finds one with a [`search::ObjectSearch`].
 

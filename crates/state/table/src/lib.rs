@@ -5,8 +5,8 @@
 //!
 //! Start reading at [`Command`], then [`Tables`].
 //!
-//! Commands and rows are stored in the `postcard` encoding (docs/internals/formats/table.md). Never reorder fields or
-//! variants, and never add a field. Add a variant at the end of its enum instead.
+//! Commands and rows are stored in the `postcard` encoding (docs/internals/formats/coordination.md#tables). Never
+//! reorder fields or variants, and never add a field. Add a variant at the end of its enum instead.
 
 mod access;
 mod command;

@@ -1,4 +1,4 @@
-//! The rows in which the tables are stored (docs/internals/formats/table.md).
+//! The rows in which the tables are stored (docs/internals/formats/coordination.md#tables).
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -1,4 +1,5 @@
-//! The directory of an export: a manifest, and gzipped JSON lines for each shard (docs/internals/formats/mirror.md).
+//! The directory of an export: a manifest, and gzipped JSON lines for each shard
+//! (docs/internals/formats/tools.md#the-mirror).
 
 mod continuity;
 mod lines;

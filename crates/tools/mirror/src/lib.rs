@@ -1,4 +1,5 @@
-//! Copies a stream between Kinesis endpoints and directories (docs/reference/mirror.md, ADR 0026).
+//! Copies a stream between Kinesis endpoints and directories (docs/reference/mirror.md,
+//! docs/internals/design/backup.md#the-mirror).
 //!
 //! Each source shard has a *twin* in the target, with the same hash key range. One task per shard reads pages and writes
 //! them to the twin. All tasks run on one thread, in a `LocalSet`. Start with [`Mirror`] and [`move_checkpoints`].

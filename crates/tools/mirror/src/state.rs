@@ -1,4 +1,4 @@
-//! The state file: a journal of each shard's progress (docs/internals/formats/mirror.md).
+//! The state file: a journal of each shard's progress (docs/internals/formats/tools.md#the-mirror).
 //!
 //! Any prefix of it is a valid state, because a start compares the target with the source. So appends need no sync.
 

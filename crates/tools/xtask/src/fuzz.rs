@@ -1,7 +1,7 @@
 //! `cargo xtask fuzz [--minutes M] [--grow] [TARGET…]`: runs the targets of `tests/tooling/fuzz` under libFuzzer.
 //!
 //! The time is divided equally among the targets. A failing input is added to the corpus, so the tests fail until the
-//! bug is fixed. `--grow` also adds inputs that reach new code. See docs/internals/adr/0009-fuzzing.md.
+//! bug is fixed. `--grow` also adds inputs that reach new code. See docs/internals/testing.md#fuzzing.
 
 mod corpus;
 mod report;

@@ -2,7 +2,7 @@
 //!
 //! A target interprets arbitrary bytes and asserts its properties, so a failure is a panic. `cargo xtask fuzz` runs a
 //! coverage-guided search. `cargo test -p anabranch-fuzz` replays the saved inputs in `corpus/<target>.txt`
-//! ([0009](../../../docs/internals/adr/0009-fuzzing.md)). Start reading at [`TARGETS`].
+//! (docs/internals/testing.md#fuzzing). Start reading at [`TARGETS`].
 
 pub mod corpus;
 pub mod disk;

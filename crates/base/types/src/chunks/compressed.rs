@@ -1,4 +1,4 @@
-//! The compressed form of a chunk's plain records (docs/internals/adr/0031-compression.md).
+//! The compressed form of a chunk's plain records (docs/internals/design/storage.md#compression).
 //!
 //! ```text
 //! expanded length u32 | data and key bytes u32 | Zstandard frame of the records

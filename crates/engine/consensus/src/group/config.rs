@@ -13,7 +13,7 @@ const SEGMENT_BYTES: u64 = 64 << 20;
 /// Longer gaps between heartbeats would make a healthy follower look unresponsive ([`crate::Progress::is_responsive`]).
 const HEARTBEAT_MAX: Duration = Duration::from_millis(150);
 
-/// Options of a group. The defaults come from measurements (docs/internals/adr/0003-consensus.md).
+/// Options of a group. The defaults come from measurements (docs/internals/design/replication.md).
 #[derive(Debug, Clone)]
 pub struct GroupOptions {
     /// The interval between a leader's heartbeats.

@@ -1,4 +1,4 @@
-//! Creates a new group whose log continues this one's (docs/internals/adr/0029-group-splits.md).
+//! Creates a new group whose log continues this one's (docs/internals/design/membership.md#group-splits).
 //!
 //! Every member writes the same entries from its own copy, so the new group starts without a transfer.
 

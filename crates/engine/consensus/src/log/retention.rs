@@ -1,4 +1,4 @@
-//! Keeps the log for voters that lag or are down (docs/internals/adr/0005-snapshots.md).
+//! Keeps the log for voters that lag or are down (docs/internals/design/replication.md#catching-up).
 //!
 //! Any voter may lead when the lagging one returns, so the leader reports every voter's position to the others. A voter
 //! counts until the log cannot hold its entries any longer. It then needs a snapshot, and the log becomes short again.

@@ -1,6 +1,6 @@
 //! The manifest: a snapshot's files and the checksums that a receiver verifies.
 //!
-//! Integers are little-endian (docs/internals/formats/consensus.md).
+//! Integers are little-endian (docs/internals/formats/replication.md).
 //!
 //! ```text
 //! version u8 = 1 | group u32 | replica of origin u64 | applied row: bytes u32, row | files u32

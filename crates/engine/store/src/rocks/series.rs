@@ -1,8 +1,9 @@
 //! Scans a series without reading the files that cannot hold its next entries.
 //!
 //! Keys begin with their series, so each file of a bucket overlaps each series. A plain scan would read a block of every
-//! file. Each file therefore records its positions of each series, as docs/internals/formats/store.md describes. Those come
-//! from the keys themselves, so the result does not depend on the order in which they were written.
+//! file. Each file therefore records its positions of each series, as docs/internals/formats/storage.md#the-store
+//! describes. Those come from the keys themselves, so the result does not depend on the order in which they were
+//! written.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

@@ -1,4 +1,5 @@
-//! Carries the age of a stream's records from a backup to its restore (docs/internals/adr/0033-running-time.md).
+//! Carries the age of a stream's records from a backup to its restore
+//! (docs/internals/design/retention.md#running-time).
 
 use super::{BackupService, CallFailed, rejected};
 use anabranch_catalog::{RESTORE_GAP_LEVEL, StreamMap, UPGRADE_ADVICE};

@@ -1,5 +1,5 @@
 //! The messages of a feed: one long poll that serves a gateway's readers at the tip of a group
-//! (docs/internals/adr/0034-feeds.md).
+//! (docs/internals/design/records.md#feeds).
 
 use crate::roles::referral::LeaderRead;
 use crate::roles::storage::ReadRequest;

@@ -1,4 +1,4 @@
-//! The messages of a read whose records come from a follower (docs/internals/adr/0021-follower-reads.md).
+//! The messages of a read whose records come from a follower (docs/internals/design/records.md#follower-reads).
 
 use crate::roles::storage::{ReadGrant, ReadReply, ReadRequest};
 use anabranch_types::{Chunks, Counter};

@@ -1,7 +1,7 @@
 //! Takes the records of a read from a nearby follower, so that they do not travel from the leader.
 //!
 //! The leader decides everything else: whether the read may happen, what has expired, and where the shard ends. Any doubt
-//! sends the read back to it (docs/internals/adr/0021-follower-reads.md).
+//! sends the read back to it (docs/internals/design/records.md#follower-reads).
 
 use crate::error::NodeError;
 use crate::metrics;

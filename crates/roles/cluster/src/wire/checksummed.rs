@@ -1,4 +1,4 @@
-//! Protects all bytes of a connection without TLS. The layout is in docs/internals/formats/link.md.
+//! Protects all bytes of a connection without TLS. The layout is in docs/internals/formats/replication.md#links.
 //!
 //! TCP's checksum is weak, and a proxy or a network card computes it again over bytes that it has corrupted. A bad
 //! block ends the connection before any of its bytes is used, and the layers above send them again.

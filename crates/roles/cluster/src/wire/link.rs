@@ -1,5 +1,5 @@
 //! A link: a framed connection that carries the Raft messages of all groups from one node to another, and their
-//! responses. The layout is in docs/internals/formats/link.md.
+//! responses. The layout is in docs/internals/formats/replication.md#links.
 //!
 //! One task at each end owns the socket and polls all calls itself, so a message passes through no other task.
 //! `client/link.rs` and `server/link.rs` are the two ends.

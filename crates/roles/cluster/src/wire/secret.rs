@@ -2,7 +2,7 @@
 //!
 //! A tag is an HMAC-SHA256 over a [`Claim`]. It shows that its sender knows the secret. Except for `Hello`, a tag is
 //! valid on one connection only. TLS encrypts that connection
-//! (docs/internals/adr/0035-peer-encryption.md).
+//! (docs/internals/design/peers.md#encryption).
 
 use crate::node_identity::NodeIdentity;
 use crate::wire::network::ChannelBinding;

@@ -1,5 +1,5 @@
 //! One long poll for each group, which serves all of this gateway's readers at the tip
-//! (docs/internals/adr/0034-feeds.md).
+//! (docs/internals/design/records.md#feeds).
 //!
 //! A feed's task only fills queues, so it waits for no client and no key. Any failure ends the feed, and its members
 //! return to their own reads.

@@ -1,4 +1,4 @@
-//! Throttles the puts of a stream that has reached its cap (docs/internals/adr/0011-retention.md).
+//! Throttles the puts of a stream that has reached its cap (docs/internals/design/retention.md#changing-the-period).
 //!
 //! Each measurement below the cap lets this gateway send one allowance. The overshoot is therefore bounded in bytes,
 //! at any rate, and a stream without puts costs nothing.

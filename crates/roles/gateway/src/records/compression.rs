@@ -1,4 +1,5 @@
-//! Decides whether the chunks of a put are compressed, and on which thread (docs/internals/adr/0031-compression.md).
+//! Decides whether the chunks of a put are compressed, and on which thread
+//! (docs/internals/design/storage.md#compression).
 
 use super::route::{self, IndexedRecord, Part};
 use crate::gateway::Gateway;

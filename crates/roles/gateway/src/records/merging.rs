@@ -1,4 +1,4 @@
-//! Merges large calls that wait for the same stream (docs/internals/adr/0031-compression.md).
+//! Merges large calls that wait for the same stream (docs/internals/design/storage.md#compression).
 //!
 //! A call with random keys gives each of many shards only a few records, and replicas and readers pay for each chunk.
 //! Such calls therefore take turns. Those that arrive while all turns are taken form a batch, which sends one put to

@@ -1,7 +1,7 @@
 //! SplitShard and MergeShards, and the lookups and error mapping that they share with UpdateShardCount.
 //!
 //! The gateway only records a reshard in the catalog. `controllers/reshard.rs` in `anabranch-metadata` executes it
-//! (docs/internals/adr/0010-resharding.md).
+//! (docs/internals/design/resharding.md).
 
 use crate::gateway::Gateway;
 use crate::resolve::{self};

@@ -1,4 +1,5 @@
-//! Decides which replicas and nodes have failed, for the placement controller (ADR 0017).
+//! Decides which replicas and nodes have failed, for the placement controller
+//! (docs/internals/design/recovery.md#repair).
 //!
 //! None of this is in the catalog. Nodes report corruption as long as they know of it, and a new leader of the catalog
 //! measures downtime from its own election.

@@ -1,7 +1,7 @@
 //! The reshard controller. Executes the splits and merges that the catalog records (D7).
 //!
 //! It runs on the catalog's leader and finds its work in the shard map. Every step is idempotent, so a new leader can
-//! resume (docs/internals/adr/0010-resharding.md). The catalog validates reshards, and the gateways hold a parent's
+//! resume (docs/internals/design/resharding.md). The catalog validates reshards, and the gateways hold a parent's
 //! puts from its seal until the commit.
 //!
 //! Start with [`run_steps`]. Each round goes through [`prepare`] and then [`seal_and_commit`]. For UpdateShardCount

@@ -1,4 +1,4 @@
-//! Continues the catalog from this node's replica (docs/internals/adr/0028-recovery.md#the-catalog).
+//! Continues the catalog from this node's replica (docs/internals/design/recovery.md#the-catalog).
 
 use super::{RecoveryPlanner, RecoveryRejected, newer};
 use crate::machine::{CatalogStore, applied_in, load};

@@ -1,7 +1,7 @@
 //! Flushes the largest group when memory for unflushed state runs low.
 //!
 //! All stores of a node share that memory. Flushing only the largest produces a few large files instead of many small
-//! ones that need compaction (ADR 0002).
+//! ones that need compaction (docs/internals/design/storage.md#the-store).
 
 use crate::config::StorageOptions;
 use crate::hosted_group::HostedGroup;

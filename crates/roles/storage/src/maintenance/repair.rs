@@ -1,4 +1,5 @@
-//! Repairs a corrupt replica in place, if its group has no intact one from which to replace it (ADR 0017).
+//! Repairs a corrupt replica in place, if its group has no intact one from which to replace it
+//! (docs/internals/design/recovery.md#repair).
 //!
 //! Chunks are equal on all replicas. Each corrupt bucket is copied, and other voters fill the gaps. The copy replaces
 //! the bucket only if it is complete.

@@ -2,7 +2,7 @@
 //!
 //! The leader's own view can be stale too. The group's replicated state therefore holds the map version of the stream's
 //! latest retention change, and the start of encryption is such a change. A leader trusts its view only from that
-//! version on. See docs/internals/adr/0013-encryption.md.
+//! version on. See docs/internals/design/security.md#encryption-at-rest.
 
 use crate::hosted_group::HostedGroup;
 use anabranch_cluster::{NodeError, PutItem, PutRequest};

@@ -2,7 +2,7 @@
 //! other shards (I13).
 //!
 //! The leader checks its view of the catalog, and trusts it as `plaintext.rs` does: from the stream's latest retention
-//! change on. See docs/internals/adr/0020-idempotent-puts.md.
+//! change on. See docs/internals/design/records.md#idempotent-puts.
 
 use crate::hosted_group::HostedGroup;
 use crate::set_retention::set_retention;

@@ -1,7 +1,7 @@
 //! Reads a shard's chunks up to a corrupt range, and finds where that ends.
 //!
 //! The keys in a corrupt block are unknown, so the intact chunks on both sides bound the range. Counters are not
-//! consecutive, so the range may hold no record (docs/internals/adr/0017-repair.md).
+//! consecutive, so the range may hold no record (docs/internals/design/recovery.md#repair).
 
 use anabranch_shard::{ChunkKey, ChunkReader, ReadPlan};
 use anabranch_store::{Found, Store, StoreError, Visitor};

@@ -1,4 +1,4 @@
-//! The leader's side of the feeds of a group (docs/internals/adr/0034-feeds.md).
+//! The leader's side of the feeds of a group (docs/internals/design/records.md#feeds).
 //!
 //! `feed/roster.rs` has the members and their positions, and `feed/round.rs` reads for them.
 

@@ -1,7 +1,7 @@
 //! A follower's part of a read that the leader has granted.
 //!
 //! A follower's applied records are a prefix of the shard. It returns no records unless it is certain that the leader
-//! would return the same ones (docs/internals/adr/0021-follower-reads.md).
+//! would return the same ones (docs/internals/design/records.md#follower-reads).
 
 use super::backlog::Backlog;
 use super::feed::BLOCKING_MAX;

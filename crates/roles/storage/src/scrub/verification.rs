@@ -1,4 +1,5 @@
-//! Verifies a whole replica at full speed, so that a repair may delete a corrupt copy of its group (ADR 0017).
+//! Verifies a whole replica at full speed, so that a repair may delete a corrupt copy of its group
+//! (docs/internals/design/recovery.md#repair).
 
 use super::position::Place;
 use super::reader::read_on;

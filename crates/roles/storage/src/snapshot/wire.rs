@@ -1,4 +1,4 @@
-//! What the two sides of a snapshot exchange (docs/internals/formats/consensus.md). Integers are little-endian.
+//! What the two sides of a snapshot exchange (docs/internals/formats/replication.md). Integers are little-endian.
 //!
 //! ```text
 //! summary   version u8 = 1 | latest counter u64 | SST bytes u64 | per bucket, to the end: id u32, chunk bytes u64

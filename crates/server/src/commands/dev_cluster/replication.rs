@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 
 /// How often to poll the first node.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// Voters per group with three or more nodes. With fewer nodes a group has one (docs/internals/adr/0007-membership.md).
+/// Voters per group with three or more nodes. With fewer nodes a group has one (docs/internals/design/membership.md).
 const VOTERS: usize = 3;
 
 /// Sends an event once every group on the `first` of `nodes` nodes has all its voters.

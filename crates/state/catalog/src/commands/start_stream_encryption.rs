@@ -15,7 +15,7 @@ command! {
     ///
     /// If the stream was not encrypted, the command also begins a retention change that keeps the period. That sends
     /// this command's map version to the stream's groups, whose leaders then reject plaintext. The stream is `Updating`
-    /// until `FinishRetention`. See docs/internals/adr/0013-encryption.md.
+    /// until `FinishRetention`. See docs/internals/design/security.md#encryption-at-rest.
     pub struct StartStreamEncryption -> Result<Recorded, StartStreamEncryptionError> {
         pub uid: StreamUid,
         /// The master key, as the client named it.

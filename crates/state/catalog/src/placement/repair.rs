@@ -1,4 +1,5 @@
-//! The rules for replacing corrupt replicas, and those of nodes that stay down (ADR 0017).
+//! The rules for replacing corrupt replicas, and those of nodes that stay down
+//! (docs/internals/design/recovery.md#repair).
 //!
 //! A corrupt replica may hold the only intact copy of some records, because the other replicas can have corruption
 //! that no read has found yet. A group with a corrupt member therefore loses a copy only while another is verified.

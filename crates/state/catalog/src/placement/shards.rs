@@ -13,7 +13,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::time::Duration;
 
-/// The full shards that one group carries with their readers. Source: docs/internals/adr/0007-membership.md.
+/// The full shards that one group carries with their readers. Source: docs/internals/design/membership.md.
 const FULL_SHARDS_PER_GROUP: u32 = 96;
 /// With raised or no limits, a stream's shards per group before it uses another group.
 pub(super) const SHARDS_PER_GROUP: u32 = 4;

@@ -1,7 +1,7 @@
 //! A stream's capacity mode, warm throughput and record distribution.
 //!
 //! The controllers scale an on-demand stream with the same splits and merges as clients use
-//! (docs/internals/adr/0014-on-demand.md).
+//! (docs/internals/design/resharding.md#on-demand-streams).
 
 use crate::codec::{DecodeError, Field, Reader, RowValue, fields, variants};
 use crate::limits::MODE_CHANGES_PER_DAY;

@@ -1,7 +1,8 @@
 //! A stream's encryption setting and data keys.
 //!
 //! The catalog stores only wrapped keys, and cannot unwrap them. A stream keeps every key until it is deleted, because
-//! the catalog does not know whether records under a key remain (D8). See docs/internals/adr/0013-encryption.md.
+//! the catalog does not know whether records under a key remain (D8). See
+//! docs/internals/design/security.md#encryption-at-rest.
 
 use crate::codec::{DecodeError, Field, Reader, RowValue, fields};
 use crate::limits::{ENCRYPTION_SWITCHES_PER_DAY, RECENT_ENCRYPTION_CALLS_MAX};

@@ -1,7 +1,7 @@
 //! Plans a rebalance as rounds of splits and merges, like an UpdateShardCount that keeps the count.
 //!
 //! A shard moves in two rounds. It is split, and its halves are merged again, all in the target group.
-//! docs/internals/adr/0010-resharding.md explains why a single child would not do.
+//! docs/internals/design/resharding.md explains why a single child would not do.
 
 use crate::codec::fields;
 use crate::stream::StreamMap;

@@ -1,6 +1,6 @@
 //! The state of splits and merges (D7).
 //!
-//! docs/internals/adr/0010-resharding.md describes the stages and crash recovery.
+//! docs/internals/design/resharding.md describes the stages and crash recovery.
 
 use crate::codec::{DecodeError, Field, Reader, RowValue, fields, variants};
 use crate::limits::{RECENT_RESHARD_CALLS_MAX, RESHARD_STALLED_AFTER, SCALINGS_PER_DAY};

@@ -1,7 +1,7 @@
 //! The state of retention changes.
 //!
-//! docs/internals/adr/0011-retention.md explains why the order of the steps never expires a record early. The start of
-//! encryption is a change too. It keeps the period, and only sends its number to the groups.
+//! docs/internals/design/retention.md#changing-the-period explains why the order of the steps never expires a record
+//! early. The start of encryption is a change too. It keeps the period, and only sends its number to the groups.
 
 use crate::codec::fields;
 use crate::recent::with_recent_call;

@@ -1,6 +1,6 @@
 //! Plans UpdateShardCount as rounds of disjoint splits and merges.
 //!
-//! Each round is a pure function of the open ranges and the target. docs/internals/adr/0010-resharding.md explains why.
+//! Each round is a pure function of the open ranges and the target. docs/internals/design/resharding.md explains why.
 
 use crate::stream::reshard::ReshardStep;
 use crate::stream::shard::Shard;

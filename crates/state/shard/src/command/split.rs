@@ -1,4 +1,4 @@
-//! Split: the steps that move some shards to a new group (docs/internals/adr/0029-group-splits.md).
+//! Split: the steps that move some shards to a new group (docs/internals/design/membership.md#group-splits).
 //!
 //! ```text
 //! kind u8 = 12 | version u8 = 1 | step u8 | fields

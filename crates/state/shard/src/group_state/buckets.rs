@@ -14,7 +14,7 @@ use anabranch_types::{Counter, StreamUid, Timestamp};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// The number of buckets that sizes and spans aim at (docs/internals/adr/0002-state-layout.md).
+/// The number of buckets that sizes and spans aim at (docs/internals/design/storage.md#the-store).
 const BUCKETS_WANTED: u32 = 48;
 /// A bucket is full at one part in this many of the closed buckets' bytes, at the latest.
 const PARTS_MIN: u64 = 8;

@@ -40,7 +40,7 @@ impl Default for Policy {
 }
 
 /// Buckets per longest retention, unless they fill up early. Keeps a one-year retention from creating thousands of
-/// column families (docs/internals/adr/0002-state-layout.md).
+/// column families (docs/internals/design/storage.md#the-store).
 const BUCKETS_PER_RETENTION: u32 = 24;
 
 impl Policy {

@@ -2,7 +2,7 @@
 //!
 //! It holds only exact facts, so forgetting can repeat a record but never drop one. A receipt leaves the table when it
 //! is the oldest and exceeds the limits, or when its writer has settled its numbers. See
-//! docs/internals/adr/0020-idempotent-puts.md.
+//! docs/internals/design/records.md#idempotent-puts.
 
 use crate::chunk_key::ShardNo;
 use crate::codec::{Malformed, Reader, Writer};

@@ -1,4 +1,4 @@
-//! The parts of the trim clock that the group did not see pass (docs/internals/adr/0033-running-time.md).
+//! The parts of the trim clock that the group did not see pass (docs/internals/design/retention.md#running-time).
 //!
 //! ```text
 //! version u8 = 1 | ticks u64 | confirmed tick u64 | gap count u8

@@ -1,4 +1,5 @@
-//! The stored bytes (docs/internals/formats/table.md). A failure here means that existing data would be misread.
+//! The stored bytes (docs/internals/formats/coordination.md#tables). A failure here means that existing data would be
+//! misread.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! The changes since the checkpoint file was last replaced (docs/internals/formats/agent.md#the-journal).
+//! The changes since the checkpoint file was last replaced (docs/internals/formats/tools.md#the-journal).
 
 use crate::tracker::FileCheckpoint;
 use anabranch_runtime::durable;

@@ -1,4 +1,5 @@
-//! The stored state of a file (docs/internals/formats/agent.md). Version 1 lacks the fields that have a default.
+//! The stored state of a file (docs/internals/formats/tools.md#the-agent). Version 1 lacks the fields that have a
+//! default.
 //!
 //! The cluster drops a record whose writer and number it knows, whatever its content. A record is therefore sent under
 //! a writer only after a saved checkpoint fixes its content (`known`) and its end (`cuts`).

@@ -11,7 +11,7 @@ use std::fs;
 use std::path::Path;
 
 const PAGE: &str = "docs/benchmarks/README.md";
-const SETTINGS: &str = "settings.md";
+const SETTINGS: &str = "running.md";
 const REPEATS_MIN: usize = 3;
 
 /// The commit, the machine and the failed attempts of a run. It contains no local paths.
@@ -173,7 +173,7 @@ mod tests {
     #[test]
     fn new_results_replace_only_the_old_ones_of_their_part() {
         let results = include_str!("../../../../../docs/benchmarks/README.md");
-        for page in [results, include_str!("../../../../../docs/benchmarks/settings.md")] {
+        for page in [results, include_str!("../../../../../docs/benchmarks/running.md")] {
             let both = with_results(page, Part::WholeJob, "job results\n")
                 .and_then(|page| with_results(&page, Part::SingleLoads, "first results\n"))
                 .expect("the page has all markers");

@@ -3,7 +3,7 @@
 use super::SourceFile;
 use std::path::Path;
 
-const PAGE: &str = "docs/internals/adr/0000-dependencies.md";
+const PAGE: &str = "docs/internals/dependencies.md";
 /// The prefix of our own crates.
 const OURS: &str = "anabranch-";
 

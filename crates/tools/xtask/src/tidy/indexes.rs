@@ -1,11 +1,11 @@
-//! The ADR index and the formats index link to every page in their folders.
+//! The index of the internals and the formats index link to every design page and every format page.
 
 use super::SourceFile;
 use std::path::Path;
 
 /// A folder of pages, and the page that links them all.
 const INDEXES: &[(&str, &str)] =
-    &[("docs/internals/adr", "docs/internals/adr/README.md"), ("docs/internals/formats", "docs/internals/formats.md")];
+    &[("docs/internals/design", "docs/internals/README.md"), ("docs/internals/formats", "docs/internals/formats.md")];
 
 /// Pages that their index does not link.
 pub fn findings(files: &[SourceFile]) -> Vec<String> {
@@ -37,12 +37,12 @@ mod tests {
     #[test]
     fn a_page_that_its_index_does_not_link_is_found() {
         let files = [
-            file("docs/internals/adr/README.md", "[log](0001-log.md)"),
-            file("docs/internals/adr/0001-log.md", ""),
-            file("docs/internals/adr/0002-store.md", ""),
-            file("docs/internals/formats.md", "[walog](formats/walog.md)"),
-            file("docs/internals/formats/walog.md", ""),
+            file("docs/internals/README.md", "[log](design/log.md)"),
+            file("docs/internals/design/log.md", ""),
+            file("docs/internals/design/store.md", ""),
+            file("docs/internals/formats.md", "[tier](formats/tier.md)"),
+            file("docs/internals/formats/tier.md", ""),
         ];
-        assert_eq!(findings(&files), ["docs/internals/adr/0002-store.md: not linked in docs/internals/adr/README.md"]);
+        assert_eq!(findings(&files), ["docs/internals/design/store.md: not linked in docs/internals/README.md"]);
     }
 }

@@ -1,5 +1,5 @@
-//! An independent parser for the log's files, following docs/internals/formats/walog.md. The harness uses it to choose
-//! bits to flip and to predict the effect.
+//! An independent parser for the log's files, following docs/internals/formats/storage.md#the-shared-log. The harness
+//! uses it to choose bits to flip and to predict the effect.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

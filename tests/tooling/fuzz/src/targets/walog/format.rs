@@ -1,4 +1,5 @@
-//! Writes valid and invalid segments, always with correct checksums. It follows docs/internals/formats/walog.md.
+//! Writes valid and invalid segments, always with correct checksums. It follows
+//! docs/internals/formats/storage.md#the-shared-log.
 //!
 //! It shares no code with the log, so it also checks that page.
 
