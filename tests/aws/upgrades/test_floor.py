@@ -53,12 +53,15 @@ def _check_healthy(member):
     anabranch.output("put", "secret", stdin=b"new\n")
 
 
-def _launch_below_floor(member):
+def _launch_below_floor(cluster, member):
     """Such a node prints no ready line, but serves its status."""
     member.launch()
+    cluster.nodes[member.data] = member
     config = Path(member.start_command[-1]).read_text()
     member.api = "http://" + config.partition('\nlisten = "')[2].partition('"')[0]
     wait_until(lambda: "`anabranch group recover`" in str(member.status()), "the reason in the status")
+    member.id = member.status()["node"]
+    cluster.nodes[member.id] = cluster.nodes.pop(member.data)
     assert page(member.api, "/health/ready") is None
 
 
@@ -99,8 +102,7 @@ def a_dead_node_does_not_hold_the_cluster_back_and_can_return(make_cluster, leve
 def the_survivor_of_a_lost_majority_rises_with_its_recovery(make_cluster):
     cluster = make_cluster()
     survivor, *_ = stored_clusters.unpack(cluster, 22)
-    cluster.nodes[1] = survivor
-    _launch_below_floor(survivor)
+    _launch_below_floor(cluster, survivor)
     with pytest.raises(ClientError, match="ServiceUnavailable"):
         clients.kinesis(survivor.api).list_streams()
 
@@ -116,10 +118,9 @@ def the_survivor_of_a_lost_majority_rises_with_its_recovery(make_cluster):
 def restored_disks_rise_with_their_recovery(make_cluster):
     cluster = make_cluster()
     members = stored_clusters.unpack(cluster, 28)
-    for number, member in enumerate(members, 1):
+    for member in members:
         Commands("http://127.0.0.1:1").output("group", "recover", "--restored", member.data, "--yes")
-        cluster.nodes[number] = member
-        _launch_below_floor(member)
+        _launch_below_floor(cluster, member)
 
     _recover(members[0], "group", "recover")
     operator(members[0]).output("health", "--wait", "--timeout", PATIENCE_SECONDS)
