@@ -26,7 +26,7 @@ GRPC_METHODS = {
 
 def operations() -> dict[str, tuple[str, str]]:
     """The rows of the table of operations: `Read` or `Write`, and the output type."""
-    table = (ROOT / "crates/engine/api/src/operations.rs").read_text()
+    table = (ROOT / "crates/engine/service/src/operations.rs").read_text()
     rows = re.findall(r"^ +(\w+) \[(Read|Write)[^\]]*\]\n.* -> (.*);$", table, re.MULTILINE)
     assert len(rows) == len(re.findall(r"^ +\w+::\w+\(\w*\) -> ", table, re.MULTILINE)) > 60
     return {name: (kind, output) for name, kind, output in rows}

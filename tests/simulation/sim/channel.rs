@@ -5,7 +5,7 @@ use crate::client::{RESPONSE_TIMEOUT, World, context};
 use crate::distribution::{Sent, events, events_name};
 use crate::node::Serving;
 use crate::phases::Phase;
-use anabranch_api::{
+use anabranch_service::{
     ApiError, ChannelDelivery, CreateChannel, CreateStream, DescribeChannel, ErrorCode, Kinesis, ListChannels,
 };
 use anabranch_types::{

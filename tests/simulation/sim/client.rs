@@ -5,11 +5,11 @@ use crate::client_port::{ClientPort, NoResponse};
 use crate::history::{History, digest};
 use crate::node::Serving;
 use crate::plan::Plan;
-use anabranch_api::{
+use anabranch_checker::{Event, Sequence};
+use anabranch_service::{
     ApiError, CreateStream, ErrorCode, Kinesis, Principal, PutEntry, PutRecords, PutRecordsOutput, RequestContext,
     StreamSelector,
 };
-use anabranch_checker::{Event, Sequence};
 use anabranch_types::{AccountId, HashKey, PartitionKey, Region, RequestId, SequenceNumber, ShardId, StreamName};
 use bytes::Bytes;
 use rand::rngs::StdRng;
@@ -78,7 +78,7 @@ pub fn context(serving: &Serving, request: RequestId) -> RequestContext {
         account: AccountId::DEFAULT,
         region: Region::parse("eu-west-1").expect("a region"),
         deadline: serving.env.clock.monotonic() + REQUEST_DEADLINE,
-        numbering: anabranch_api::Numbering::None,
+        numbering: anabranch_service::Numbering::None,
         spans: std::collections::BTreeMap::new(),
         stream_uid: None,
         outflow: None,

@@ -1,8 +1,8 @@
 //! Clients that read and increment one table item, with and without a condition.
 
 use crate::client::{RESPONSE_TIMEOUT, World, context};
-use anabranch_api::TableService;
 use anabranch_checker::{CounterOperation, Event};
+use anabranch_service::TableService;
 use anabranch_table::*;
 use anabranch_types::RequestId;
 use rand::RngExt;

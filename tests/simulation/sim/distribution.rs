@@ -5,10 +5,10 @@
 use crate::client::{PutOutcome, RESPONSE_TIMEOUT, World, context, outcomes};
 use crate::client_port::NoResponse;
 use crate::node::Serving;
-use anabranch_api::{
+use anabranch_cluster::propose;
+use anabranch_service::{
     Kinesis, Numbering, PutEntry, PutRecords, RequestContext, StreamSelector, UpdateStreamRecordDistributionStrategy,
 };
-use anabranch_cluster::propose;
 use anabranch_types::limits::ON_DEMAND_SHARDS_INITIAL;
 use anabranch_types::{AccountId, HashKey, PartitionKey, RecordDistribution, RequestId, ShardId, StreamName, WriterId};
 use bytes::Bytes;

@@ -3,8 +3,8 @@
 use crate::client::{RESPONSE_TIMEOUT, World, context, sequence, stream};
 use crate::node::Serving;
 use crate::reader::for_checker;
-use anabranch_api::{ApiError, ChildShard, GetShardIterator, IteratorStart, Kinesis, Record, SubscribeToShard};
 use anabranch_checker::Event;
+use anabranch_service::{ApiError, ChildShard, GetShardIterator, IteratorStart, Kinesis, Record, SubscribeToShard};
 use anabranch_types::limits::SUBSCRIPTION_TAKEOVER_AFTER;
 use anabranch_types::{ConsumerArn, RequestId, SequenceNumber, ShardId};
 use futures::future::join_all;

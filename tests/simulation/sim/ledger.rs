@@ -6,10 +6,10 @@ use crate::cluster::Cluster;
 use crate::node::Serving;
 use crate::plan::Plan;
 use crate::run::until;
-use anabranch_api::{
+use anabranch_catalog::Shard;
+use anabranch_service::{
     GetRecords, GetShardIterator, IteratorStart, Kinesis, PutEntry, PutRecords, RequestContext, StreamSelector,
 };
-use anabranch_catalog::Shard;
 use anabranch_types::{PartitionKey, RequestId, SequenceNumber};
 use anyhow::Context;
 use bytes::Bytes;

@@ -4,11 +4,11 @@
 use crate::client::{RESPONSE_TIMEOUT, World, context, op_of, stream};
 use crate::client_port::ClientPort;
 use crate::history::digest;
-use anabranch_api::{
+use anabranch_checker::{Event, Receive, Settlement};
+use anabranch_service::{
     AcknowledgeQueueRecords, CountQueueRecords, CreateQueue, ErrorCode, Kinesis, ListQueues, QUEUE_BATCH_MAX,
     QueueAttributes, QueueRecord, ReceiveQueueRecords, UpdateQueueRecordsVisibility, UpdateStreamMode,
 };
-use anabranch_checker::{Event, Receive, Settlement};
 use anabranch_types::{AttachmentArn, ConsumerName, QueuePosition, RequestId, StreamMode};
 use futures::future::join_all;
 use rand::RngExt;

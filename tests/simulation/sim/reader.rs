@@ -4,9 +4,9 @@
 
 use crate::client::{RESPONSE_TIMEOUT, World, context, op_of, sequence, stream};
 use crate::history::digest;
-use anabranch_api::{ChildShard, ErrorCode, GetRecords, GetShardIterator, IteratorStart, Kinesis, ShardIterator};
 use anabranch_catalog::StreamMap;
 use anabranch_checker::{Event, Record};
+use anabranch_service::{ChildShard, ErrorCode, GetRecords, GetShardIterator, IteratorStart, Kinesis, ShardIterator};
 use anabranch_types::{ConsumerArn, RequestId, SequenceNumber, ShardId};
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -188,7 +188,7 @@ impl Position {
     }
 
     /// Advances past the returned records and converts them for the checker.
-    pub fn advance(&mut self, returned: &[anabranch_api::Record]) -> Vec<Record> {
+    pub fn advance(&mut self, returned: &[anabranch_service::Record]) -> Vec<Record> {
         self.last = returned.last().map(|record| record.sequence_number).or(self.last);
         for_checker(returned)
     }
@@ -199,7 +199,7 @@ impl Position {
 }
 
 /// Converts records to the checker's form.
-pub fn for_checker(records: &[anabranch_api::Record]) -> Vec<Record> {
+pub fn for_checker(records: &[anabranch_service::Record]) -> Vec<Record> {
     let seen = records.iter().map(|record| Record {
         sequence: sequence(record.sequence_number),
         op: op_of(&record.data),

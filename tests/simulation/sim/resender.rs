@@ -5,8 +5,8 @@
 
 use crate::client::{PutOutcome, RESPONSE_TIMEOUT, Record, World, context, entry, outcomes, stream};
 use crate::client_port::NoResponse;
-use anabranch_api::{ErrorCode, Kinesis, Numbering, PutRecords, RequestContext};
 use anabranch_checker::Event;
+use anabranch_service::{ErrorCode, Kinesis, Numbering, PutRecords, RequestContext};
 use anabranch_types::{RecordId, RequestId, WriterId};
 use parking_lot::Mutex;
 use rand::RngExt;

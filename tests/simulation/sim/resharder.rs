@@ -3,10 +3,10 @@
 use crate::client::{RESPONSE_TIMEOUT, World, context, stream, stream_name};
 use crate::node::Serving;
 use crate::plan::MEDIUM_SHARDS_MAX;
-use anabranch_api::{Kinesis, MergeShards, RebalanceStream, SplitShard};
 use anabranch_catalog::{BeginReshard, ReshardStep, Shard, StreamMap, StreamStatus};
 use anabranch_checker::{Event, OpenShard};
 use anabranch_cluster::propose;
+use anabranch_service::{Kinesis, MergeShards, RebalanceStream, SplitShard};
 use anabranch_types::{AccountId, HashKey, RequestId, ShardId, StreamMode};
 use rand::RngExt;
 use rand::rngs::StdRng;

@@ -6,7 +6,7 @@
 use crate::client::{RESPONSE_TIMEOUT, World, context};
 use crate::node::Serving;
 use crate::resharder::known;
-use anabranch_api::{
+use anabranch_service::{
     CreateStream, DeleteStream, ErrorCode, IncreaseStreamRetentionPeriod, Kinesis, PutEntry, PutRecords, StreamSelector,
 };
 use anabranch_types::{AccountId, GroupId, PartitionKey, RequestId, StreamName};

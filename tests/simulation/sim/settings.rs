@@ -5,11 +5,11 @@ use crate::client::{REQUEST_DEADLINE, RESPONSE_TIMEOUT, World, context, stream};
 use crate::client_port::NoResponse;
 use crate::node::Serving;
 use crate::resharder::known;
-use anabranch_api::{
+use anabranch_catalog::StreamMap;
+use anabranch_service::{
     ApiError, DecreaseStreamRetentionPeriod, ErrorCode, IncreaseStreamRetentionPeriod, Kinesis, StartStreamEncryption,
     StopStreamEncryption,
 };
-use anabranch_catalog::StreamMap;
 use anabranch_types::{KmsKeyId, RequestId};
 use rand::RngExt;
 use rand::rngs::StdRng;

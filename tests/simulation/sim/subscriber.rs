@@ -3,11 +3,11 @@
 
 use crate::client::{RESPONSE_TIMEOUT, World, context, sequence, stream_name};
 use crate::reader::{AtTip, Position};
-use anabranch_api::{
+use anabranch_checker::Event;
+use anabranch_service::{
     ApiError, ConsumerSelector, DescribeStreamConsumer, ErrorCode, IteratorStart, Kinesis, RegisterStreamConsumer,
     SubscribeToShard, SubscribeToShardEvent,
 };
-use anabranch_checker::Event;
 use anabranch_types::{AccountId, ConsumerArn, ConsumerName, Region, RequestId, StreamArn, Tags};
 use rand::RngExt;
 use rand::rngs::StdRng;

@@ -4,9 +4,9 @@
 use crate::client::{RESPONSE_TIMEOUT, World, context, stream};
 use crate::cluster::Cluster;
 use crate::tier_store::{Contents, STORE};
-use anabranch_api::{Kinesis, UpdateLocalRetention};
 use anabranch_runtime::{Env, Holder, OnFailure};
 use anabranch_s3::{StoreError, TierRequest, TierStore};
+use anabranch_service::{Kinesis, UpdateLocalRetention};
 use anabranch_storage::{StorageOptions, Tier, TierObjects, TierOptions};
 use anabranch_types::{ClusterId, Counter, GroupId, RequestId};
 use bytes::Bytes;

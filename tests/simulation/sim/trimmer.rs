@@ -6,7 +6,7 @@ use crate::ledger::{Ledger, new_context};
 use crate::node::Serving;
 use crate::phases::{Phase, reach};
 use crate::tier::LOCAL_RETENTION;
-use anabranch_api::{
+use anabranch_service::{
     ApiError, CreateStream, ErrorCode, GetRecords, GetShardIterator, IteratorStart, Kinesis, PutEntry, PutRecords,
     StreamSelector, TrimPoint, TrimStream, UpdateLocalRetention, UpdateStreamCap,
 };

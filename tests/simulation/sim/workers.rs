@@ -4,11 +4,11 @@
 use crate::client::{RESPONSE_TIMEOUT, World, context, sequence, stream, stream_name};
 use crate::client_port::{ClientPort, NoResponse};
 use crate::reader::for_checker;
-use anabranch_api::{
-    Checkpoint, Consume, ConsumerGroups, GroupEvent, GroupSelector, GroupStart, GroupUpdate, LeaseId, Release,
-};
 use anabranch_catalog::StreamMap;
 use anabranch_checker::Event;
+use anabranch_service::{
+    Checkpoint, Consume, ConsumerGroups, GroupEvent, GroupSelector, GroupStart, GroupUpdate, LeaseId, Release,
+};
 use anabranch_types::{AccountId, ConsumerName, RequestId, SequenceNumber};
 use futures::channel::mpsc;
 use futures::{SinkExt, StreamExt};
@@ -91,7 +91,7 @@ impl World {
             let described = worker.node.call(RESPONSE_TIMEOUT, move |serving| async move {
                 serving
                     .coordination
-                    .describe(&context(&serving, request), group(), anabranch_api::GroupDetail::Lag)
+                    .describe(&context(&serving, request), group(), anabranch_service::GroupDetail::Lag)
                     .await
             });
             if let Ok(Ok(described)) = described.await
@@ -209,7 +209,7 @@ impl Worker {
     }
 
     /// No records stand for the end of the shard.
-    fn record_read(&mut self, lease: LeaseId, records: &[anabranch_api::Record]) {
+    fn record_read(&mut self, lease: LeaseId, records: &[anabranch_service::Record]) {
         let (history, last) =
             (&self.world.history, self.received.get_mut(&lease).expect("a grant precedes its records"));
         let (op, reader, ended) = (history.next_op(), FIRST_READER + lease.epoch.0, records.is_empty());

@@ -8,7 +8,7 @@ use crate::encoding::{Encoded, Encoding};
 use crate::errors::{PLAIN_JSON, WireError};
 use crate::kinesis::Operation;
 use crate::model;
-use anabranch_api::{ApiError, ErrorCode};
+use anabranch_service::{ApiError, ErrorCode};
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::request::Parts;

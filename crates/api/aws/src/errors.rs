@@ -2,8 +2,8 @@
 
 use crate::cbor;
 use crate::encoding::Encoding;
-use anabranch_api::{ApiError, ErrorCode};
 use anabranch_http::{Rejection, Reply};
+use anabranch_service::{ApiError, ErrorCode};
 use bytes::Bytes;
 use http::StatusCode;
 use serde::Serialize;

@@ -11,9 +11,9 @@ pub(crate) use pacing::Pacing;
 
 use crate::encoding::Encoding;
 use crate::kinesis;
-use anabranch_api::{ApiError, ErrorCode, SubscribeToShardEvent, Subscription};
 use anabranch_http::StreamingBody;
 use anabranch_runtime::{Env, Grant, MemoryBudget, SLOW_AFTER};
+use anabranch_service::{ApiError, ErrorCode, SubscribeToShardEvent, Subscription};
 use anabranch_types::Monotonic;
 use anabranch_types::limits::SUBSCRIPTION_TAKEOVER_AFTER;
 use bytes::Bytes;

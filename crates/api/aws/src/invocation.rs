@@ -3,8 +3,8 @@
 //! An SDK sends the same invocation id and the same body with each attempt. The id alone is not trusted: some clients
 //! do not sign it, and some fill only half of it.
 
-use anabranch_api::Numbering;
 use anabranch_http::{Call, writer_id};
+use anabranch_service::Numbering;
 use http::HeaderMap;
 
 /// The second name is the PHP SDK's.

@@ -31,11 +31,11 @@ pub mod bad_inputs;
 #[cfg(test)]
 mod tests;
 
-pub use anabranch_api::Operation;
+pub use anabranch_service::Operation;
 pub(crate) use subscribe_to_shard::{EventEncoder, encode_exception};
 
 use crate::encoding::{Encoded, Encoding};
-use anabranch_api::{ApiError, Kinesis, RequestContext, Subscription};
+use anabranch_service::{ApiError, Kinesis, RequestContext, Subscription};
 use bytes::Bytes;
 use input::checked;
 use serde::Serialize;
@@ -107,5 +107,5 @@ pub async fn dispatch(
             }
         };
     }
-    anabranch_api::kinesis_operations!(dispatch)
+    anabranch_service::kinesis_operations!(dispatch)
 }

@@ -1,7 +1,7 @@
 //! The Kinesis Data Streams wire protocol: JSON, CBOR and event streams.
 //!
 //! [`KinesisService`] parses and validates an authenticated request, calls one method of
-//! [`anabranch_api::Kinesis`] and encodes the result. Connections, limits and signatures belong to
+//! [`anabranch_service::Kinesis`] and encodes the result. Connections, limits and signatures belong to
 //! `anabranch-http`, and the rules about streams belong to the gateway.
 //!
 //! Start with `service.rs`, then read `checks.rs` and one subject in `kinesis/`.

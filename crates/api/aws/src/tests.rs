@@ -6,11 +6,11 @@ mod kcl_pacing;
 mod order_of_checks;
 
 use crate::*;
-use anabranch_api::testing::FakeKinesis;
-use anabranch_api::{ApiError, ErrorCode, ListStreamsOutput};
 use anabranch_http::testing::{ACCESS_KEY, ClientSigner, NOW, OneKey, read, unsigned};
 use anabranch_http::{Backend, HttpOptions, HttpServer, HttpTimeouts, Verification};
 use anabranch_runtime::Env;
+use anabranch_service::testing::FakeKinesis;
+use anabranch_service::{ApiError, ErrorCode, ListStreamsOutput};
 use anabranch_types::{AccountId, Timestamp};
 use bytes::Bytes;
 use http::{Request, Response};

@@ -9,8 +9,8 @@ mod put_metric_data;
 use crate::fault::Fault;
 use crate::input::Input;
 use crate::protocol::{BODY_BYTES_MAX, Protocol};
-use anabranch_api::MetricService;
 use anabranch_http::{Backend, Call, OperationInfo, Rejection, Reply, ReplyFuture, Service};
+use anabranch_service::MetricService;
 use anabranch_types::RequestId;
 use http::request::Parts;
 

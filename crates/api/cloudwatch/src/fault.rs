@@ -1,7 +1,7 @@
 //! Errors, with the codes that CloudWatch and STS use.
 
-use anabranch_api::{ApiError, ErrorCode};
 use anabranch_http::{Rejection, shortened};
+use anabranch_service::{ApiError, ErrorCode};
 use http::StatusCode;
 use std::fmt::Display;
 

@@ -6,9 +6,9 @@ mod query;
 
 use crate::fault::Fault;
 use crate::value::Value;
-use anabranch_api::{ApiError, ErrorCode};
 use anabranch_http::{Call, Reply, is_gzip};
 use anabranch_runtime::Charge;
+use anabranch_service::{ApiError, ErrorCode};
 use anabranch_types::RequestId;
 use http::header::CONTENT_ENCODING;
 use http::request::Parts;

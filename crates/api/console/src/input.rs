@@ -1,6 +1,6 @@
 //! Parses requests.
 
-use anabranch_api::{ApiError, ErrorCode};
+use anabranch_service::{ApiError, ErrorCode};
 use anabranch_types::StreamName;
 use serde::de::{Deserialize, DeserializeOwned, Deserializer, Error};
 use std::fmt::Display;

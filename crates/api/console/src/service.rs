@@ -4,8 +4,8 @@
 use crate::input::{BODY_BYTES_MAX, parse};
 use crate::operations::health::{self, HealthSource, SharedReport};
 use crate::operations::{access, applications, attachments, load, records, storage, streams, traffic};
-use anabranch_api::{ApiError, BrowseService, ErrorCode, IdentityService, Kinesis, MetricService};
 use anabranch_http::{Backend, Call, OperationInfo, Rejection, Reply, ReplyFuture, Service};
+use anabranch_service::{ApiError, BrowseService, ErrorCode, IdentityService, Kinesis, MetricService};
 use anabranch_types::{AttachmentKind, RequestId};
 use bytes::Bytes;
 use http::header::{HOST, ORIGIN};

@@ -3,8 +3,8 @@
 //! The credentials are those of the AWS APIs. The body is not signed, because it may be a stream.
 
 use crate::options::GrpcOptions;
-use anabranch_api::{ApiError, AuthMethod, Origin, Principal};
 use anabranch_http::Verifier;
+use anabranch_service::{ApiError, AuthMethod, Origin, Principal};
 use anabranch_types::{Region, Timestamp};
 use http::header::AUTHORIZATION;
 use http::request::Parts;

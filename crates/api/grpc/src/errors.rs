@@ -1,7 +1,7 @@
 //! Maps errors to gRPC statuses with typed details.
 
-use anabranch_api::{ApiError, ErrorCode};
 use anabranch_proto::v1 as proto;
+use anabranch_service::{ApiError, ErrorCode};
 use bytes::Bytes;
 use prost::Message;
 use std::borrow::Cow;

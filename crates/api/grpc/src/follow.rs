@@ -8,8 +8,8 @@ use crate::call::Call;
 use crate::errors::CallError;
 use crate::follow::body::Message;
 use crate::wire;
-use anabranch_api::{ApiError, FollowPage, GetShardIterator, ReadRecords};
 use anabranch_proto::v1::{FollowRequest, FollowResponse};
+use anabranch_service::{ApiError, FollowPage, GetShardIterator, ReadRecords};
 use anabranch_types::CHUNK_LIST_BYTES_MAX;
 use futures::{Stream, TryStreamExt, stream};
 

@@ -1,6 +1,6 @@
 //! The gRPC API: `anabranch.v1`, health and reflection.
 //!
-//! It authenticates and parses calls, passes them to [`anabranch_api::Kinesis`] and converts the results. Its only
+//! It authenticates and parses calls, passes them to [`anabranch_service::Kinesis`] and converts the results. Its only
 //! rule about streams is that Produce keeps the order of each partition key. Connections, TLS and draining belong to
 //! `anabranch-http`.
 //!

@@ -4,8 +4,8 @@
 
 use crate::call::Call;
 use crate::errors::CallError;
-use anabranch_api::expired_token;
 use anabranch_runtime::{Grant, Holder, OnFailure, Pool, PoolUnit, Pools, Share};
+use anabranch_service::expired_token;
 use anabranch_telemetry::{keep_if_traced, trace_only_first_reads};
 use futures::stream::{self, BoxStream, Stream, StreamExt, TryStreamExt};
 use std::future::Future;

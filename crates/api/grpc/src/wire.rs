@@ -25,8 +25,8 @@ pub(crate) use stream_limits::{stream_limits_in, stream_limits_out};
 pub(crate) use streams::{filter_in, shard_out, status_out, summary_out};
 
 use crate::errors::CallError;
-use anabranch_api::{RequestContext, StreamSelector, messages};
 use anabranch_proto::v1 as proto;
+use anabranch_service::{RequestContext, StreamSelector, messages};
 use anabranch_types::{HashKeyRange, StreamArn, StreamName, Timestamp};
 use proto::stream_ref::By;
 use std::time::Duration;
@@ -94,7 +94,7 @@ pub(crate) fn duration_out(span: Duration) -> Option<prost_types::Duration> {
     prost_types::Duration::try_from(span).ok()
 }
 
-pub(crate) fn gap_out(gap: anabranch_api::TrimGap) -> proto::TrimGap {
+pub(crate) fn gap_out(gap: anabranch_service::TrimGap) -> proto::TrimGap {
     proto::TrimGap { last_sequence_number: gap.last.to_string(), last_arrival: time_out(gap.arrival) }
 }
 

@@ -1,6 +1,6 @@
 //! A late-bound handle to the implementation behind an API.
 
-use anabranch_api::{ApiError, ErrorCode};
+use anabranch_service::{ApiError, ErrorCode};
 use std::sync::{Arc, OnceLock};
 
 /// The implementation behind an API, set once the node has started. Clones share it.

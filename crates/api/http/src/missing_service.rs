@@ -2,7 +2,7 @@
 
 use crate::service::{Reply, Service};
 use crate::sigv4::signing_name;
-use anabranch_api::{ApiError, ErrorCode};
+use anabranch_service::{ApiError, ErrorCode};
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
 use http::request::Parts;

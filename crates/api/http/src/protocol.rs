@@ -4,8 +4,8 @@
 
 use crate::backend::{self, Backend};
 use crate::connection::ConnectionState;
-use anabranch_api::{ApiError, Origin, Principal};
 use anabranch_runtime::{MemoryBudget, Outflow, TaskGroup};
+use anabranch_service::{ApiError, Origin, Principal};
 use bytes::Bytes;
 use http::request::Parts;
 use http::{Request, Response};

@@ -12,8 +12,8 @@ use crate::service::{Call, OperationInfo, RETRY_AFTER, Rejection, Reply, Service
 use crate::sigv4::{BodyHash, Claim, Signer};
 use crate::unauthenticated::head_bytes;
 use crate::{backend, cors, dates, missing_service, trace};
-use anabranch_api::{ApiError, ErrorCode, Numbering, Principal, RequestContext};
 use anabranch_runtime::{Charge, DeferredSpan, Env, Holder, UNCHARGED_BYTES_MAX};
+use anabranch_service::{ApiError, ErrorCode, Numbering, Principal, RequestContext};
 use anabranch_telemetry::GaugeGuard;
 use anabranch_telemetry::fields::SPAN_KIND;
 use anabranch_telemetry::{continue_trace, keep_if_traced, record_response};

@@ -5,7 +5,7 @@ use crate::endpoints::{METRICS_PATH, Visibility};
 use crate::request::random_ids;
 use crate::response::{ResponseBody, buffered, full_body};
 use crate::server::{HttpServer, reads_own_path};
-use anabranch_api::{ApiError, ErrorCode};
+use anabranch_service::{ApiError, ErrorCode};
 use anabranch_types::RequestId;
 use bytes::Bytes;
 use http::request::Parts;

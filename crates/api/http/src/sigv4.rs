@@ -18,7 +18,7 @@ pub(crate) use authorization::signing_name;
 pub use credentials::{Credentials, SecretKey, Verification};
 
 use crate::dates::format_basic;
-use anabranch_api::{ApiError, AuthMethod, Origin, Principal, Session, audit, user_name};
+use anabranch_service::{ApiError, AuthMethod, Origin, Principal, Session, audit, user_name};
 use anabranch_sigv4::hex;
 use anabranch_types::{Region, RequestId, Timestamp};
 use authorization::{Authorization, Location};

@@ -1,6 +1,6 @@
 //! Derives the writer of records from what a client sends (I13).
 
-use anabranch_api::{AuthMethod, Principal};
+use anabranch_service::{AuthMethod, Principal};
 use anabranch_types::WriterId;
 use aws_lc_rs::digest::{Context, SHA256};
 
@@ -38,7 +38,7 @@ mod tests {
     fn a_writer_outlasts_its_session_and_belongs_to_one_subject() {
         let writer = |key: &str, subject: &str| {
             let session =
-                anabranch_api::Session { name: key.to_owned(), subject: subject.to_owned(), ..Default::default() };
+                anabranch_service::Session { name: key.to_owned(), subject: subject.to_owned(), ..Default::default() };
             writer_id(&Principal { session: Some(session.into()), ..Principal::of_access_key(key) }, &[b"a"])
         };
         assert_eq!(writer("first", "alice"), writer("second", "alice"));

@@ -1,9 +1,9 @@
 //! Turns records into the two objects of a range.
 
 use crate::limits::{OBJECT_BYTES, RANGE_BYTES};
-use anabranch_api::Record;
 use anabranch_channel::Object;
 use anabranch_client::Ancestry;
+use anabranch_service::Record;
 use anabranch_types::{ChannelCompression, RecordFormat, Timestamp, without_bom};
 use bytes::Bytes;
 use flate2::write::GzEncoder;

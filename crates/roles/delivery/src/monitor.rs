@@ -3,10 +3,10 @@
 
 use crate::limits::MONITOR_INTERVAL;
 use crate::{Delivery, channels, shard_io};
-use anabranch_api::{ApiError, ChannelDelivery};
 use anabranch_channel::{ChannelKey, Command, Cursor, Progress, Totals, utc};
 use anabranch_gateway::ChannelHandle;
 use anabranch_metric_store::KinesisMetric;
+use anabranch_service::{ApiError, ChannelDelivery};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;

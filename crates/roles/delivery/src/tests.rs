@@ -2,7 +2,7 @@ mod formats;
 mod races;
 
 use crate::batch::Layout;
-use anabranch_api::Record;
+use anabranch_service::Record;
 use anabranch_types::{
     ChannelCompression, Counter, HashKeyRange, RecordFormat, SequenceNumber, ShardEpoch, ShardId, Timestamp,
 };

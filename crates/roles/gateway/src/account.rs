@@ -1,11 +1,11 @@
 //! Operations on an account's settings and limits.
 
 use crate::gateway::Gateway;
-use anabranch_api::{
-    AccountLimits, AccountSettings, ApiError, BillingCommitment, RequestContext, UpdateAccountSettings, messages,
-};
 use anabranch_catalog::{
     CommitmentChange, UpdateAccountSettings as Command, UpdateAccountSettingsError as CommandError,
+};
+use anabranch_service::{
+    AccountLimits, AccountSettings, ApiError, BillingCommitment, RequestContext, UpdateAccountSettings, messages,
 };
 use anabranch_types::AttachmentKind;
 

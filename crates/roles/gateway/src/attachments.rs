@@ -13,8 +13,8 @@ pub(crate) use queues::{create_queue, delete_queue, describe_queue, update_queue
 
 use crate::convert;
 use crate::gateway::Gateway;
-use anabranch_api::{ApiError, Attached, RequestContext, messages};
 use anabranch_catalog::{Attachment, ShardMap, StreamMap};
+use anabranch_service::{ApiError, Attached, RequestContext, messages};
 use anabranch_types::AttachmentArn;
 use std::sync::Arc;
 

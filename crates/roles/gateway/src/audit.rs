@@ -2,8 +2,8 @@
 
 use crate::gateway::Gateway;
 use crate::target::{Found, Target};
-use anabranch_api::audit::{Entry, Outcome};
-use anabranch_api::{ErrorCode, RequestContext, TableResult};
+use anabranch_service::audit::{Entry, Outcome};
+use anabranch_service::{ErrorCode, RequestContext, TableResult};
 use anabranch_table::{Command, TableError};
 
 impl Gateway {

@@ -7,8 +7,8 @@ pub(crate) use partition_key::{keys_in, partition_key};
 pub(crate) use read::read;
 
 use crate::convert;
-use anabranch_api::{ShardSpan, StreamDetails, StreamOverview};
 use anabranch_catalog::{Shard, StreamMap, Tiering};
+use anabranch_service::{ShardSpan, StreamDetails, StreamOverview};
 
 pub(crate) fn overview(map: &StreamMap, with_details: bool) -> StreamOverview {
     let details = with_details.then(|| StreamDetails {

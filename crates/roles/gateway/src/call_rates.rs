@@ -5,9 +5,9 @@
 
 mod shared_rate;
 
-use anabranch_api::{Operation, Principal};
 use anabranch_limiter::RateExceeded;
 use anabranch_runtime::{Holder, PoolUnit, Pools, Pressure, PressureKind};
+use anabranch_service::{Operation, Principal};
 use anabranch_types::{Monotonic, StreamUid};
 use parking_lot::Mutex;
 use shared_rate::SharedRate;

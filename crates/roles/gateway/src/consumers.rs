@@ -22,8 +22,10 @@ pub(crate) use subscribe_to_shard::{check_subscription, subscribe_to_shard};
 
 use crate::convert;
 use crate::gateway::Gateway;
-use anabranch_api::{ApiError, Consumer, DeregisterStreamConsumer, DescribeStreamConsumer, RequestContext, messages};
 use anabranch_catalog::{DeregisterConsumer, DeregisterConsumerError};
+use anabranch_service::{
+    ApiError, Consumer, DeregisterStreamConsumer, DescribeStreamConsumer, RequestContext, messages,
+};
 
 pub(crate) async fn describe_stream_consumer(
     gateway: &Gateway,

@@ -1,9 +1,9 @@
 //! Converts catalog types to API types.
 
-use anabranch_api::{
+use anabranch_catalog::{StreamMap, StreamStatus as CatalogStatus};
+use anabranch_service::{
     ApiError, Consumer, ConsumerStatus, RequestContext, Shard, StreamStatus, WarmThroughput, messages,
 };
-use anabranch_catalog::{StreamMap, StreamStatus as CatalogStatus};
 use anabranch_types::{AccountId, ConsumerArn, StreamArn, StreamName};
 
 pub(crate) fn status(status: CatalogStatus) -> StreamStatus {

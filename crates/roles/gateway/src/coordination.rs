@@ -3,11 +3,11 @@
 use crate::gateway::Gateway;
 use crate::records::pacing::Slot;
 use crate::resolve::{node_failed, read_failed};
-use anabranch_api::{ApiError, ErrorCode, RequestContext, messages};
 use anabranch_catalog::{CreateCoordinationGroup, NodeRole};
 use anabranch_cluster::{Attempt, Cause, ClusterView, NodeError};
 use anabranch_coordination::{Command, Executed, Query, Reply, Request, State, decode, encode};
 use anabranch_runtime::Holder;
+use anabranch_service::{ApiError, ErrorCode, RequestContext, messages};
 use anabranch_types::{GroupId, Monotonic, NodeId};
 use bytes::Bytes;
 use futures::future::select_ok;

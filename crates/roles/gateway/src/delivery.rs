@@ -8,12 +8,12 @@ use crate::encryption::{decrypt_prefix, decrypt_records};
 use crate::gateway::Gateway;
 use crate::groups::read_budget;
 use crate::resolve::{read_failed, shard_read_failed};
-use anabranch_api::{ApiError, ErrorCode, Numbering, Principal, Record, RequestContext, messages};
 use anabranch_catalog::{Attachment, Shard, ShardMap, StreamMap};
 use anabranch_channel::{ChannelKey, Cursor, Destination, Progress, Stage};
 use anabranch_cluster::{Attempt, NodeError, ReadGrant, ReadRequest, ShardKey, ViewWatch};
 use anabranch_coordination::{Command, Query, Reply};
 use anabranch_metric_store::{KinesisMetric, Minute, Scope};
+use anabranch_service::{ApiError, ErrorCode, Numbering, Principal, Record, RequestContext, messages};
 use anabranch_types::{
     AccountId, AttachmentId, ChannelSettings, Chunks, Counter, Holder, Monotonic, Region, RequestId, limits,
 };

@@ -4,7 +4,7 @@ use crate::consumers::check_subscription;
 use crate::gateway::Gateway;
 use crate::records::{get_records, get_shard_iterator, put_record, put_records};
 use crate::resolve;
-use anabranch_api::{ApiError, DryRun, Operation, RequestContext};
+use anabranch_service::{ApiError, DryRun, Operation, RequestContext};
 
 pub(crate) async fn check(gateway: &Gateway, context: &RequestContext, request: DryRun) -> Result<(), ApiError> {
     match request {

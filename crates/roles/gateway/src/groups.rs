@@ -21,13 +21,13 @@ use crate::coordination::{self, unexpected_reply};
 use crate::gateway::Gateway;
 use crate::records::get_shard_iterator::{first_counter, known_shard};
 use crate::resolve;
-use anabranch_api::{
-    ApiError, Checkpoint, Consume, ErrorCode, GroupEvents, GroupSelector, GroupStart, GroupSummary, GroupUpdate,
-    IteratorStart, LeaseId, Release, RequestContext, StreamSelector,
-};
 use anabranch_catalog::StreamMap;
 use anabranch_coordination::{Command, Query, Reply};
 use anabranch_lease::{Command as LeaseCommand, GroupKey, LeaseError, Start};
+use anabranch_service::{
+    ApiError, Checkpoint, Consume, ErrorCode, GroupEvents, GroupSelector, GroupStart, GroupSummary, GroupUpdate,
+    IteratorStart, LeaseId, Release, RequestContext, StreamSelector,
+};
 use anabranch_types::MapVersion;
 use std::sync::Arc;
 

@@ -10,12 +10,12 @@ pub(crate) use traffic::{PutMeter, record_event, record_read, record_rejected_pu
 
 use crate::gateway::Gateway;
 use crate::{convert, resolve};
-use anabranch_api::{
+use anabranch_catalog::{MetricsChange, SetShardMetrics, SetShardMetricsError, ShardMap, StreamMap};
+use anabranch_metric_store::{Exists, Scope, Source};
+use anabranch_service::{
     ApiError, DisableEnhancedMonitoring, EnableEnhancedMonitoring, EnhancedMonitoringOutput, RequestContext,
     StreamSelector, messages,
 };
-use anabranch_catalog::{MetricsChange, SetShardMetrics, SetShardMetricsError, ShardMap, StreamMap};
-use anabranch_metric_store::{Exists, Scope, Source};
 use anabranch_types::ShardMetrics;
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -3,12 +3,12 @@
 mod resource;
 
 use crate::gateway::Gateway;
-use anabranch_api::{
+use anabranch_catalog::{RemovePolicy, RemovePolicyError, SetPolicy, SetPolicyError};
+use anabranch_policy::{CHANNEL_ACTIONS, CONSUMER_ACTIONS, InvalidPolicy, Policy, QUEUE_ACTIONS, STREAM_ACTIONS};
+use anabranch_service::{
     ApiError, DeleteResourcePolicy, GetResourcePolicy, PutResourcePolicy, RequestContext, ResourceArn, StreamStatus,
     messages,
 };
-use anabranch_catalog::{RemovePolicy, RemovePolicyError, SetPolicy, SetPolicyError};
-use anabranch_policy::{CHANNEL_ACTIONS, CONSUMER_ACTIONS, InvalidPolicy, Policy, QUEUE_ACTIONS, STREAM_ACTIONS};
 use anabranch_types::{AttachmentKind, without_bom};
 
 /// AWS's response for a resource without a policy. Source: recorded responses.

@@ -15,11 +15,11 @@ pub(crate) use settle::{
 pub(crate) use watch::QueueWatches;
 
 use crate::gateway::Gateway;
-use anabranch_api::{ApiError, RequestContext};
 use anabranch_catalog::{Attachment, StreamMap};
 use anabranch_cluster::NodeError;
 use anabranch_metric_store::{KinesisMetric, Minute};
 use anabranch_queue::{Call, Malformed, QueueKey, decode};
+use anabranch_service::{ApiError, RequestContext};
 use anabranch_types::{AttachmentArn, GroupId, Monotonic};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;

@@ -1,9 +1,9 @@
 //! Resolves the streams and shards that requests name, and maps node errors to API errors.
 
 use crate::gateway::Gateway;
-use anabranch_api::{ApiError, ErrorCode, RequestContext, StreamSelector, messages};
 use anabranch_catalog::{Shard, StreamMap, StreamStatus};
 use anabranch_cluster::{Cause, NodeError};
+use anabranch_service::{ApiError, ErrorCode, RequestContext, StreamSelector, messages};
 use anabranch_types::{Counter, SequenceNumber, ShardId, StreamName, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;

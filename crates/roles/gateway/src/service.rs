@@ -6,7 +6,7 @@ use crate::gateway::Gateway;
 use crate::records;
 use crate::records::get_records::Caller;
 use crate::target::Target;
-use anabranch_api::*;
+use anabranch_service::*;
 use anabranch_types::{StreamUid, Tags};
 use std::sync::Arc;
 

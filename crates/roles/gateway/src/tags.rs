@@ -6,11 +6,11 @@ pub(crate) mod rules;
 use crate::consumers::lookup;
 use crate::gateway::Gateway;
 use crate::{attachments, resolve};
-use anabranch_api::{
+use anabranch_catalog::TagChange;
+use anabranch_service::{
     AddTagsToStream, ApiError, ConsumerSelector, ListTagsForResource, ListTagsForStream, ListTagsForStreamOutput,
     RemoveTagsFromStream, RequestContext, ResourceArn, StreamSelector, TagResource, UntagResource, messages,
 };
-use anabranch_catalog::TagChange;
 use anabranch_types::Tags;
 use anabranch_types::limits::TAGS_PER_STREAM_MAX;
 use change::{change, change_resource};

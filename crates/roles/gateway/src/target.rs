@@ -1,8 +1,8 @@
 //! The resource that a request acts on.
 
 use crate::{attachments, resolve};
-use anabranch_api::{ApiError, ConsumerSelector, RequestContext, ResourceArn, StreamSelector, messages};
 use anabranch_catalog::{Attachment, Consumer, ResourcePolicy, ShardMap, StreamMap};
+use anabranch_service::{ApiError, ConsumerSelector, RequestContext, ResourceArn, StreamSelector, messages};
 use anabranch_types::{AttachmentArn, ConsumerArn, ConsumerName, StreamArn, StreamName, StreamUid, Tags};
 use std::sync::Arc;
 

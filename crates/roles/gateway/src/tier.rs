@@ -3,12 +3,12 @@
 use crate::gateway::Gateway;
 use crate::records::get_shard_iterator::known_shard;
 use crate::{convert, resolve};
-use anabranch_api::{
+use anabranch_catalog::{SetLocalRetention, Shard, StreamMap, TierError, Tiering};
+use anabranch_cluster::{NodeError, ShardKey, TierCall, TierReply, UnreadableRange};
+use anabranch_service::{
     ApiError, ErrorCode, GiveUpTierRange, RequestContext, StreamTier, TierRange, TierVerified, UpdateLocalRetention,
     VerifyTier, messages,
 };
-use anabranch_catalog::{SetLocalRetention, Shard, StreamMap, TierError, Tiering};
-use anabranch_cluster::{NodeError, ShardKey, TierCall, TierReply, UnreadableRange};
 use anabranch_types::{GroupId, SequenceNumber, Timestamp};
 use futures::future::try_join_all;
 use std::time::Duration;

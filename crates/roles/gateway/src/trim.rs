@@ -2,11 +2,11 @@
 
 use crate::gateway::Gateway;
 use crate::{convert, resolve};
-use anabranch_api::{
-    ApiError, DescribeTrim, ErasingNode, ErrorCode, RequestContext, TrimPoint, TrimStream, Trimmed, messages,
-};
 use anabranch_catalog::{Shard, StreamMap, TrimStreamError};
 use anabranch_cluster::{NodeError, ShardKey, TrimCall, TrimStep, call_within};
+use anabranch_service::{
+    ApiError, DescribeTrim, ErasingNode, ErrorCode, RequestContext, TrimPoint, TrimStream, Trimmed, messages,
+};
 use anabranch_types::{Monotonic, NodeId, RecordMark, SequenceNumber, StreamUid};
 use futures::future::{join_all, try_join_all};
 use std::time::Duration;

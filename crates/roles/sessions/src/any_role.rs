@@ -1,7 +1,7 @@
 //! The roles of a node that accepts any credentials.
 
 use crate::token::{Claims, SESSION_SECONDS_MAX, SessionKey, access_key_of};
-use anabranch_api::{AssumeError, AssumeRole, Grant, RequestContext, RoleService};
+use anabranch_service::{AssumeError, AssumeRole, Grant, RequestContext, RoleService};
 use aws_lc_rs::digest::{SHA256, digest};
 
 /// Grants every well-formed request. The node never verifies the resulting credentials.

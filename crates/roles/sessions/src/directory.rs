@@ -3,8 +3,8 @@
 use crate::issuer::Issuer;
 use crate::jwt;
 use crate::token::{Claims, SessionKey};
-use anabranch_api::{AssumeError, AssumeRole, Grant, RequestContext};
 use anabranch_policy::{Assumption, Details, Policy, Request, Resource, Session, Source, decide_trust};
+use anabranch_service::{AssumeError, AssumeRole, Grant, RequestContext};
 use anabranch_types::Monotonic;
 use futures::future::join_all;
 use std::collections::HashMap;

@@ -1,8 +1,8 @@
 //! Verifies a web identity token. Headers that carry or locate a key are ignored. Source: RFC 7515 and RFC 7519.
 
 use crate::issuer::Issuer;
-use anabranch_api::AssumeError::{self, InvalidToken};
 use anabranch_policy::WebIdentity;
+use anabranch_service::AssumeError::{self, InvalidToken};
 use anabranch_types::{Timestamp, without_bom};
 use base64_simd::URL_SAFE_NO_PAD;
 use serde::Deserialize;

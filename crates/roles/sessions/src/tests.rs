@@ -3,8 +3,8 @@
 use crate::key_set::KeySet;
 use crate::token::Claims;
 use crate::{Issuer, IssuerConfig, SessionKey, jwt};
-use anabranch_api::AssumeError;
 use anabranch_runtime::{Random, SeededRandom};
+use anabranch_service::AssumeError;
 use anabranch_types::Timestamp;
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};

@@ -2,8 +2,8 @@
 //!
 //! The claims are followed by [`Session::source`]. Older builds ignore it, and their own tokens lack it.
 
-use anabranch_api::{AssumeError, AssumeRole, Grant};
 use anabranch_policy::{InvalidPolicy, Policy, Session, is_role_name, parse_role_arn};
+use anabranch_service::{AssumeError, AssumeRole, Grant};
 use anabranch_sigv4::hex;
 use anabranch_types::{AccountId, Timestamp};
 use aws_lc_rs::hmac::{self, HMAC_SHA256, Key};

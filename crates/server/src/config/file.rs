@@ -13,11 +13,11 @@ use super::{
     GROUPS_DEFAULT, KeyFileChoice, LogConfig, NO_CREDENTIALS, NodeConfig, PeerSecret, QuotaConfig, ShardLimits,
     StorageConfig, TelemetryConfig, TlsFiles, UsersFile, Violation, credentials, schema,
 };
-use anabranch_api::Operation;
 use anabranch_aws_api::KCL_EVENT_INTERVAL_DEFAULT;
 use anabranch_catalog::{FEATURE_LEVEL, NodeRoles};
 use anabranch_gateway::CallsPerSecond;
 use anabranch_http::TlsName;
+use anabranch_service::Operation;
 use anabranch_telemetry::{LogFilter, LogFormat, OtlpEndpoint};
 use anabranch_types::{AccountId, Region};
 use serde::Deserialize;

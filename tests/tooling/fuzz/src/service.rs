@@ -1,9 +1,9 @@
 //! Scripts the fake Kinesis service, so that it keeps its requests and builds its responses from the fuzz input.
 
 use crate::input::Input;
-use anabranch_api::testing::{FakeKinesis, Handler, subscription};
-use anabranch_api::*;
 use anabranch_http::Backend;
+use anabranch_service::testing::{FakeKinesis, Handler, subscription};
+use anabranch_service::*;
 use anabranch_types::{
     AccountId, ConsumerArn, ConsumerName, Counter, HashKey, HashKeyRange, KmsKeyId, Monotonic, Region, RequestId,
     SequenceNumber, ShardEpoch, ShardId, ShardMetrics, StreamArn, StreamMode, StreamName, TagKey, TagValue, Tags,
@@ -102,7 +102,7 @@ pub fn context() -> RequestContext {
         account: account(),
         region: Region::parse("eu-west-1").expect("a region"),
         deadline: Monotonic::MAX,
-        numbering: anabranch_api::Numbering::None,
+        numbering: anabranch_service::Numbering::None,
         spans: std::collections::BTreeMap::new(),
         stream_uid: None,
         outflow: None,

@@ -9,8 +9,8 @@
 //! Other clients are not paced. Some never subscribe again, and all would get a higher latency.
 
 use super::DURATION_MIN;
-use anabranch_api::SubscribeToShardEvent;
 use anabranch_runtime::SLOW_AFTER;
+use anabranch_service::SubscribeToShardEvent;
 use http::HeaderMap;
 use http::header::USER_AGENT;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 use super::{Call, output};
 use crate::encoding::Encoding;
 use crate::model::Fields;
-use anabranch_api::{AccountSettings, ApiError, BillingCommitment, UpdateAccountSettings};
+use anabranch_service::{AccountSettings, ApiError, BillingCommitment, UpdateAccountSettings};
 use anabranch_types::Timestamp;
 use bytes::Bytes;
 use serde::Serialize;

@@ -13,7 +13,7 @@ pub(super) use list::{list_channels, list_queues};
 pub(super) use queues::{create_queue, delete_queue, describe_queue, update_queue};
 
 use crate::model::Fields;
-use anabranch_api::{ApiError, ErrorCode};
+use anabranch_service::{ApiError, ErrorCode};
 
 /// Takes a text that the model requires.
 fn text(fields: &mut Fields, name: &str) -> String {

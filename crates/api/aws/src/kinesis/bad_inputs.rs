@@ -13,7 +13,7 @@ pub use transcode::{as_json, encoded};
 use super::Operation;
 use crate::encoding::{Encoded, Encoding};
 use crate::model::{Bounds, Kind, MODEL, Presence, Shape, Structure};
-use anabranch_api::ErrorCode;
+use anabranch_service::ErrorCode;
 use attachments::sample_text;
 use bytes::Bytes;
 use serde_json::{Map, Value, json};

@@ -3,7 +3,7 @@
 use super::input::{page_size, stream_arn};
 use super::{Call, output, tags};
 use crate::model::Fields;
-use anabranch_api::{
+use anabranch_service::{
     ApiError, Consumer, ConsumerPage, ConsumerSelector, DeregisterStreamConsumer, DescribeStreamConsumer,
     ListStreamConsumers, RegisterStreamConsumer, messages,
 };

@@ -1,7 +1,7 @@
 //! The member `DryRun`. A dry run always ends in an error, whose code shows whether the request would succeed.
 
 use crate::model::{Document, Fields};
-use anabranch_api::{ApiError, DryRun, Kinesis, RequestContext};
+use anabranch_service::{ApiError, DryRun, Kinesis, RequestContext};
 
 pub(super) fn is_requested(fields: &Fields) -> bool {
     fields.get("DryRun") == Some(&Document::Boolean(true))

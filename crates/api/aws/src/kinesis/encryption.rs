@@ -3,7 +3,7 @@
 use super::Call;
 use super::input::{kms_key, stream};
 use crate::model::Fields;
-use anabranch_api::{ApiError, StartStreamEncryption, StopStreamEncryption};
+use anabranch_service::{ApiError, StartStreamEncryption, StopStreamEncryption};
 use bytes::Bytes;
 
 pub(super) async fn start_stream_encryption(call: Call<'_>, mut fields: Fields) -> Result<Bytes, ApiError> {

@@ -5,7 +5,7 @@ use super::output;
 use super::{Call, dry_run};
 use crate::encoding::Encoding;
 use crate::model::Fields;
-use anabranch_api::{ApiError, DryRun, GetShardIterator, IteratorStart, RequestContext, ShardIterator, messages};
+use anabranch_service::{ApiError, DryRun, GetShardIterator, IteratorStart, RequestContext, ShardIterator, messages};
 use anabranch_types::{AccountId, SequenceNumber, ShardId, StreamName, Timestamp};
 use bytes::Bytes;
 use serde::Serialize;

@@ -3,7 +3,7 @@
 use super::{Operation, unsupported};
 use crate::encoding::Encoded;
 use crate::model::{self, Fields, MODEL};
-use anabranch_api::{ApiError, ResourceArn, StreamSelector, messages};
+use anabranch_service::{ApiError, ResourceArn, StreamSelector, messages};
 use anabranch_types::{KmsKeyId, RecordDistribution, ShardId, StreamArn, StreamMode, StreamName};
 
 /// Parses a request and checks its types, then its constraints, as AWS does. Then rejects unsupported features.

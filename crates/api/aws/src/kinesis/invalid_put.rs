@@ -2,7 +2,7 @@
 
 use super::record::{Text, object, stream_fast};
 use crate::encoding::Encoded;
-use anabranch_api::{Kinesis, RequestContext};
+use anabranch_service::{Kinesis, RequestContext};
 use serde::Deserialize;
 
 /// Ignores the other members, so it can be read whatever is wrong with them.

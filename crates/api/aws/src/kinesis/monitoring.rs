@@ -4,7 +4,7 @@ use super::input::stream;
 use super::{Call, output};
 use crate::encoding::Encoding;
 use crate::model::Fields;
-use anabranch_api::{ApiError, DisableEnhancedMonitoring, EnableEnhancedMonitoring, EnhancedMonitoringOutput};
+use anabranch_service::{ApiError, DisableEnhancedMonitoring, EnableEnhancedMonitoring, EnhancedMonitoringOutput};
 use anabranch_types::{ShardMetric, ShardMetrics, StreamArn, StreamName};
 use bytes::Bytes;
 use serde::{Serialize, Serializer};

@@ -2,7 +2,7 @@
 
 use crate::cbor;
 use crate::encoding::Encoding;
-use anabranch_api::WarmThroughput;
+use anabranch_service::WarmThroughput;
 use anabranch_types::{KmsKeyId, StreamMode, Timestamp};
 use bytes::Bytes;
 use serde::ser::{Error, Serialize, Serializer};

@@ -3,7 +3,7 @@
 use super::Call;
 use super::input::resource;
 use crate::model::Fields;
-use anabranch_api::{ApiError, DeleteResourcePolicy, GetResourcePolicy, PutResourcePolicy};
+use anabranch_service::{ApiError, DeleteResourcePolicy, GetResourcePolicy, PutResourcePolicy};
 use bytes::Bytes;
 use serde::Serialize;
 

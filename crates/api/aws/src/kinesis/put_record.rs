@@ -6,7 +6,7 @@ use super::record::{Data, FastEntry, Text, decode_fast, entry, object, stream_fa
 use super::{Operation, dry_run, invalid_put};
 use crate::encoding::{Encoded, Encoding};
 use crate::model::Fields;
-use anabranch_api::{ApiError, DryRun, Kinesis, PutRecord, PutRecordOutput, RequestContext, messages};
+use anabranch_service::{ApiError, DryRun, Kinesis, PutRecord, PutRecordOutput, RequestContext, messages};
 use anabranch_types::{SequenceNumber, ShardId};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

@@ -7,7 +7,7 @@ use super::record::{FastEntry, Object, Text, decode_fast, entry, object, stream_
 use super::{Operation, dry_run, invalid_put};
 use crate::encoding::{Encoded, Encoding};
 use crate::model::Fields;
-use anabranch_api::{
+use anabranch_service::{
     ApiError, DryRun, ErrorCode, Kinesis, PutRecords, PutRecordsOutput, PutResult, RequestContext, messages,
 };
 use anabranch_types::{SequenceNumber, ShardId, limits};
@@ -164,7 +164,7 @@ fn encode(written: PutRecordsOutput, encoding: Encoding) -> Bytes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use anabranch_api::PutRecordOutput;
+    use anabranch_service::PutRecordOutput;
     use anabranch_types::ShardEpoch;
 
     #[test]

@@ -3,7 +3,7 @@
 use super::input::count;
 use super::{Call, output};
 use crate::model::Fields;
-use anabranch_api::{
+use anabranch_service::{
     AcknowledgeQueueRecords, ApiError, ErrorCode, HandleResults, QueueRecord, ReceiveQueueRecords,
     UpdateQueueRecordsVisibility, attachment_arn,
 };

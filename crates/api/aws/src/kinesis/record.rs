@@ -7,7 +7,7 @@
 use crate::cbor;
 use crate::encoding::{Encoded, Encoding};
 use crate::model::Fields;
-use anabranch_api::{ApiError, PutEntry, StreamSelector, messages};
+use anabranch_service::{ApiError, PutEntry, StreamSelector, messages};
 use anabranch_types::{HashKey, PartitionKey, StreamArn, StreamName, limits};
 use bytes::Bytes;
 use serde::Deserialize;

@@ -1,7 +1,7 @@
 //! The wire forms of shards (DescribeStream, ListShards) and child shards (GetRecords).
 
 use super::output;
-use anabranch_api::{ChildShard, Shard};
+use anabranch_service::{ChildShard, Shard};
 use anabranch_types::{HashKey, HashKeyRange, SequenceNumber, ShardId};
 use serde::Serialize;
 

@@ -19,7 +19,7 @@ pub(super) use update_shard_count::update_shard_count;
 use super::Call;
 use super::input::stream;
 use crate::model::Fields;
-use anabranch_api::{ApiError, DeleteStream, MergeShards, SplitShard};
+use anabranch_service::{ApiError, DeleteStream, MergeShards, SplitShard};
 use bytes::Bytes;
 
 pub(super) async fn delete_stream(call: Call<'_>, mut fields: Fields) -> Result<Bytes, ApiError> {

@@ -7,7 +7,7 @@ use super::output;
 use super::{Call, dry_run};
 use crate::encoding::Encoding;
 use crate::model::Fields;
-use anabranch_api::{ApiError, DryRun, RequestContext, SubscribeToShard, SubscribeToShardEvent, Subscription};
+use anabranch_service::{ApiError, DryRun, RequestContext, SubscribeToShard, SubscribeToShardEvent, Subscription};
 use serde::Serialize;
 
 pub(super) async fn serve(call: Call<'_>, fields: Fields) -> Result<Box<dyn Subscription>, ApiError> {

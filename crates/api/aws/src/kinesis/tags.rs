@@ -3,7 +3,7 @@
 use super::input::{count, resource, stream};
 use super::{Call, output};
 use crate::model::Fields;
-use anabranch_api::{
+use anabranch_service::{
     AddTagsToStream, ApiError, ListTagsForResource, ListTagsForStream, RemoveTagsFromStream, TagResource, UntagResource,
 };
 use anabranch_types::{TagKey, TagValue, Tags};

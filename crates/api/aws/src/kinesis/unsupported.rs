@@ -1,7 +1,7 @@
 //! Request members that this server does not support. They are rejected by name, never ignored.
 
 use crate::model::Fields;
-use anabranch_api::{ApiError, messages};
+use anabranch_service::{ApiError, messages};
 
 struct Unsupported {
     /// A top-level member. It means the same in every operation that has it.

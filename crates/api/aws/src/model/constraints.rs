@@ -3,8 +3,8 @@
 use super::document::{Document, Fields};
 use super::format::quoted;
 use super::shape::{Bounds, Kind, Presence, Shape};
-use anabranch_api::{ApiError, ErrorCode};
 use anabranch_http::shortened;
+use anabranch_service::{ApiError, ErrorCode};
 
 /// The most violations that one error lists.
 const VIOLATIONS_MAX: usize = 10;

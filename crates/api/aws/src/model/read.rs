@@ -10,7 +10,7 @@ use super::type_error::{self, Found};
 use super::well_formed::{WellFormed, is_well_formed};
 use crate::cbor::Decoder;
 use crate::encoding::{Encoded, Encoding};
-use anabranch_api::{ApiError, ErrorCode};
+use anabranch_service::{ApiError, ErrorCode};
 use anabranch_types::Timestamp;
 use bytes::Bytes;
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};

@@ -4,8 +4,8 @@ use super::*;
 use crate::event_stream::{DecodedMessage, read as read_message};
 use crate::kinesis::Operation;
 use crate::kinesis::bad_inputs::{as_json, encoded, good_input};
-use anabranch_api::{ApiError, ChildShard, ErrorCode, Record, SubscribeToShardEvent};
 use anabranch_runtime::MemoryBudget;
+use anabranch_service::{ApiError, ChildShard, ErrorCode, Record, SubscribeToShardEvent};
 use anabranch_types::limits::SUBSCRIPTION_TAKEOVER_AFTER;
 use anabranch_types::{Counter, HashKeyRange, SequenceNumber, ShardEpoch, ShardId};
 use hyper::client::conn::{http1, http2};
@@ -247,7 +247,7 @@ async fn the_grant_of_an_event_lasts_until_its_client_has_read_it() {
 
 #[tokio::test(start_paused = true)]
 async fn a_shared_event_is_encoded_once_in_each_encoding() {
-    let shared = Arc::new(anabranch_api::EncodedEvent::default());
+    let shared = Arc::new(anabranch_service::EncodedEvent::default());
     for encoding in Encoding::ALL {
         // The data differs only to show which event was encoded.
         let events =

@@ -2,7 +2,7 @@
 
 use super::event_streams::{event, subscribe};
 use super::*;
-use anabranch_api::SubscribeToShardEvent;
+use anabranch_service::SubscribeToShardEvent;
 use std::time::Duration;
 use tokio::time::Instant;
 

@@ -5,9 +5,9 @@ use crate::fault::Fault;
 use crate::input::Input;
 use crate::protocol::charge;
 use crate::value::Value;
-use anabranch_api::MetricService;
 use anabranch_http::Call;
 use anabranch_metric_store::{Minute, Points, Query, Selection};
+use anabranch_service::MetricService;
 use std::collections::BTreeSet;
 
 // Source of these limits: AWS GetMetricData API reference.

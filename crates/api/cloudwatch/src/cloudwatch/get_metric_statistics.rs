@@ -5,9 +5,9 @@ use crate::fault::Fault;
 use crate::input::Input;
 use crate::protocol::charge;
 use crate::value::Value;
-use anabranch_api::MetricService;
 use anabranch_http::Call;
 use anabranch_metric_store::{Query, Selection};
+use anabranch_service::MetricService;
 
 /// The memory to build a response with every minute in every unit.
 const RESPONSE_BYTES: usize = 4 << 20;

@@ -5,10 +5,10 @@ use crate::fault::Fault;
 use crate::input::Input;
 use crate::protocol::charge;
 use crate::value::Value;
-use anabranch_api::MetricService;
 use anabranch_http::Call;
 use anabranch_metric_store::limits::PAGE_METRICS_MAX;
 use anabranch_metric_store::{Filter, Metric, Query, decode, encode};
+use anabranch_service::MetricService;
 use base64_simd::URL_SAFE_NO_PAD as BASE64;
 
 /// Source: AWS API model.

@@ -4,9 +4,9 @@ use super::parameters::{metric, unit};
 use crate::fault::Fault;
 use crate::input::Input;
 use crate::value::Value;
-use anabranch_api::MetricService;
 use anabranch_http::Call;
 use anabranch_metric_store::{Datum, Minute, Statistics};
+use anabranch_service::MetricService;
 use anabranch_types::Timestamp;
 use std::time::Duration;
 

@@ -4,8 +4,8 @@ use super::WITH_WEB_IDENTITY;
 use crate::fault::Fault;
 use crate::input::Input;
 use crate::value::Value;
-use anabranch_api::audit::{Entry, Outcome};
-use anabranch_api::{AssumeError, AssumeRole, Grant, RequestContext, RoleService, Session};
+use anabranch_service::audit::{Entry, Outcome};
+use anabranch_service::{AssumeError, AssumeRole, Grant, RequestContext, RoleService, Session};
 use anabranch_types::Timestamp;
 use http::StatusCode;
 

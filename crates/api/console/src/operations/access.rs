@@ -2,7 +2,7 @@
 
 use crate::input::{Stream, invalid};
 use crate::service::ConsoleBackend;
-use anabranch_api::{ActionTarget, ApiError, RequestContext, ResourceArn};
+use anabranch_service::{ActionTarget, ApiError, RequestContext, ResourceArn};
 use serde::Deserialize;
 
 const NEEDS_MAX: usize = 100;

@@ -2,7 +2,7 @@
 
 use crate::input::{Stream, invalid};
 use crate::service::ConsoleBackend;
-use anabranch_api::{
+use anabranch_service::{
     ApiError, Application, Backlog, ConsumerGroups, ErrorCode, ExpiryGap, GroupDetail, GroupSelector, GroupStart,
     GroupUpdate, RequestContext, ShardProgress, StreamSelector,
 };

@@ -1,7 +1,7 @@
 //! Lists and describes queues and channels, with the numbers that the Kinesis API lacks.
 
 use crate::service::ConsoleBackend;
-use anabranch_api::{
+use anabranch_service::{
     ApiError, Attached, CountQueueRecords, DescribeChannel, DescribeQueue, ListAttachments, RequestContext, messages,
 };
 use anabranch_types::{AttachmentArn, AttachmentId, AttachmentKind, ChannelCompression, RecordFormat};

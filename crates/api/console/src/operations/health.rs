@@ -2,8 +2,8 @@
 
 use crate::service::ConsoleBackend;
 use anabranch_admin_api::{ClusterHealth, Finding, Writes};
-use anabranch_api::{ApiError, ErrorCode};
 use anabranch_http::{Backend, Call};
+use anabranch_service::{ApiError, ErrorCode};
 use anabranch_types::Monotonic;
 use futures::future::BoxFuture;
 use futures::lock::Mutex;

@@ -2,7 +2,7 @@
 
 use crate::input::OfStream;
 use crate::service::ConsoleBackend;
-use anabranch_api::{ApiError, MeasureShardLoad, RequestContext, StreamSelector};
+use anabranch_service::{ApiError, MeasureShardLoad, RequestContext, StreamSelector};
 use serde::Serialize;
 use std::cmp::Reverse;
 

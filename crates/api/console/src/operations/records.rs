@@ -6,7 +6,7 @@ mod gzip;
 
 use crate::input::{Stream, invalid};
 use crate::service::ConsoleBackend;
-use anabranch_api::{ApiError, Browse, BrowseStart, Browsed, ErrorCode, IteratorStart, Record, RequestContext};
+use anabranch_service::{ApiError, Browse, BrowseStart, Browsed, ErrorCode, IteratorStart, Record, RequestContext};
 use anabranch_types::limits::{GET_RECORDS_COUNT_MAX, RECORD_BYTES_MAX};
 use anabranch_types::{Counter, SequenceNumber, ShardId, Timestamp};
 use bytes::Bytes;

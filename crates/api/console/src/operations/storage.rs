@@ -2,7 +2,7 @@
 
 use crate::input::{OfStream, Stream, invalid};
 use crate::service::ConsoleBackend;
-use anabranch_api::{
+use anabranch_service::{
     ApiError, DescribeStreamStorage, DescribeTrim, RequestContext, SetShortRetention, StreamSelector, TrimPoint,
     TrimStream, UpdateStreamCap, UpdateStreamProtection,
 };

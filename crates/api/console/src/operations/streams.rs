@@ -2,7 +2,7 @@
 
 use crate::input::OfStream;
 use crate::service::ConsoleBackend;
-use anabranch_api::{ApiError, RequestContext, ShardSpan, StreamOverview};
+use anabranch_service::{ApiError, RequestContext, ShardSpan, StreamOverview};
 use anabranch_types::StreamLimits;
 use serde::Serialize;
 use serde_json::{Value, json};

@@ -4,9 +4,9 @@
 
 use crate::input::{Stream, invalid};
 use crate::service::{ConsoleBackend, no_memory};
-use anabranch_api::{ApiError, StreamOverview};
 use anabranch_http::Call;
 use anabranch_metric_store::{Metric, Minute, Query, Selection};
+use anabranch_service::{ApiError, StreamOverview};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;

@@ -3,9 +3,9 @@
 use super::session::BATCH_RECORDS_MAX;
 use crate::errors::CallError;
 use crate::wire;
-use anabranch_api::PutEntry;
 use anabranch_proto::packed_batch::{PackedRecord, unpack};
 use anabranch_proto::v1::ProduceRecord;
+use anabranch_service::PutEntry;
 use anabranch_types::{HashKey, PartitionKey};
 use bytes::Bytes;
 use prost::Message;

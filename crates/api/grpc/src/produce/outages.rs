@@ -1,7 +1,7 @@
 //! Decides when a Produce call sends its client to another node. A client changes its node only when a whole call fails.
 
-use anabranch_api::{ApiError, ErrorCode, PutResult};
 use anabranch_http::Outage;
+use anabranch_service::{ApiError, ErrorCode, PutResult};
 use anabranch_types::{GroupId, Monotonic};
 use std::collections::BTreeMap;
 

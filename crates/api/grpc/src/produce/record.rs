@@ -1,7 +1,7 @@
 //! A record of a Produce stream, and its result.
 
 use crate::errors::CallError;
-use anabranch_api::{PutEntry, PutRecordOutput};
+use anabranch_service::{PutEntry, PutRecordOutput};
 use anabranch_types::{HashKey, HashKeyRange, Monotonic, RecordId, WriterId};
 
 /// The charge for a record in its queue, besides its data and key.

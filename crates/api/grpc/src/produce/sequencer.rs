@@ -15,7 +15,7 @@
 
 use super::keys::{Keys, NoSuchFailure};
 use super::record::{Outcome, QueuedRecord, RecordResult};
-use anabranch_api::{ApiError, ErrorCode, PutResult, Route, Routes};
+use anabranch_service::{ApiError, ErrorCode, PutResult, Route, Routes};
 use anabranch_types::{GroupId, HashKey, HashKeyRange, Monotonic};
 use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::sync::Arc;

@@ -14,11 +14,11 @@ use crate::charged_body::no_memory;
 use crate::errors::CallError;
 use crate::streaming::{deadline_reached, draining, expired, while_open};
 use crate::wire;
-use anabranch_api::{ApiError, ErrorCode, Numbering, PutRecords, PutResult, StreamSelector, messages};
 use anabranch_http::transfer_grace;
 use anabranch_proto::v1::produce_request::Step;
 use anabranch_proto::v1::{ProduceBatch, ProduceOpen, ProduceRequest, ProduceResponse};
 use anabranch_runtime::Charge;
+use anabranch_service::{ApiError, ErrorCode, Numbering, PutRecords, PutResult, StreamSelector, messages};
 use anabranch_telemetry::WriteTraces;
 use anabranch_types::limits::RECORD_BYTES_MAX;
 use anabranch_types::{GroupId, HashKeyRange, Monotonic, RecordDistribution, StreamUid};
@@ -462,7 +462,11 @@ impl Session {
 }
 
 /// One invalid record would fail its whole call.
-fn check(entry: &anabranch_api::PutEntry, bytes_max: u64, distribution: RecordDistribution) -> Result<(), CallError> {
+fn check(
+    entry: &anabranch_service::PutEntry,
+    bytes_max: u64,
+    distribution: RecordDistribution,
+) -> Result<(), CallError> {
     if entry.lacks_key(distribution) {
         return Err(match distribution {
             RecordDistribution::Auto => CallError::about("partition_key", messages::aggregate_without_key()),

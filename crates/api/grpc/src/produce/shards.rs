@@ -1,8 +1,8 @@
 //! What a producer needs in order to follow the shards: their boundaries, and records that must fit between them.
 
 use crate::errors::CallError;
-use anabranch_api::Routes;
 use anabranch_proto::v1::ProduceSpan;
+use anabranch_service::Routes;
 use anabranch_types::{HashKey, HashKeyRange, MapVersion, StreamUid};
 use bytes::Bytes;
 use std::collections::BTreeMap;

@@ -4,7 +4,7 @@ use super::keys::NoSuchFailure;
 use super::record::{Outcome, QueuedRecord};
 use super::sequencer::Sequencer;
 use crate::errors::CallError;
-use anabranch_api::{ApiError, ErrorCode, PutEntry, PutRecordOutput, PutResult, Route, Routes};
+use anabranch_service::{ApiError, ErrorCode, PutEntry, PutRecordOutput, PutResult, Route, Routes};
 use anabranch_types::{
     Counter, GroupId, HashKey, HashKeyRange, MapVersion, Monotonic, PartitionKey, SequenceNumber, ShardEpoch, ShardId,
     StreamUid, Timestamp,

@@ -2,8 +2,8 @@
 
 use super::intake::SentRecord;
 use crate::errors::CallError;
-use anabranch_api::Principal;
 use anabranch_proto::v1::ProduceBatch;
+use anabranch_service::Principal;
 use anabranch_types::{RecordId, WriterId};
 use std::ops::RangeInclusive;
 

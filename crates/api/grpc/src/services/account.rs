@@ -3,8 +3,8 @@
 use crate::call::Call;
 use crate::errors::CallError;
 use crate::wire;
-use anabranch_api::UpdateAccountSettings;
 use anabranch_proto::v1::*;
+use anabranch_service::UpdateAccountSettings;
 
 pub(super) async fn describe_limits(
     call: &Call,

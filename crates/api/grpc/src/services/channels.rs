@@ -4,8 +4,8 @@ use crate::call::Call;
 use crate::errors::CallError;
 use crate::wire::channels::{channel_out, create_in, description_out, freshness_in, summary_out};
 use crate::wire::queues::{arn_in, list_in};
-use anabranch_api::{DeleteChannel, DescribeChannel, UpdateChannel};
 use anabranch_proto::v1::*;
+use anabranch_service::{DeleteChannel, DescribeChannel, UpdateChannel};
 use anabranch_types::AttachmentKind;
 
 pub(super) async fn create_channel(

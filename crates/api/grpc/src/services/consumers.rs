@@ -4,12 +4,12 @@ use crate::call::Call;
 use crate::errors::CallError;
 use crate::streaming::{self, StreamResult};
 use crate::wire;
-use anabranch_api::{
-    ConsumerPage, DeregisterStreamConsumer, DescribeStreamConsumer, ListStreamConsumers, RegisterStreamConsumer,
-};
-use anabranch_api::{SubscribeToShard, SubscribeToShardEvent, Subscription};
 use anabranch_proto::v1::*;
 use anabranch_runtime::Grant;
+use anabranch_service::{
+    ConsumerPage, DeregisterStreamConsumer, DescribeStreamConsumer, ListStreamConsumers, RegisterStreamConsumer,
+};
+use anabranch_service::{SubscribeToShard, SubscribeToShardEvent, Subscription};
 use tonic::Request;
 
 pub(super) async fn register_stream_consumer(

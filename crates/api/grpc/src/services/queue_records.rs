@@ -4,11 +4,11 @@ use crate::call::Call;
 use crate::errors::{CallError, error_message};
 use crate::wire::queues::arn_in;
 use crate::wire::time_out;
-use anabranch_api::{
+use anabranch_proto::v1 as proto;
+use anabranch_service::{
     AcknowledgeQueueRecords, CountQueueRecords, HandleResults, QUEUE_BATCH_MAX, QUEUE_WAIT_MAX, QueueRecord,
     ReceiveQueueRecords, UpdateQueueRecordsVisibility,
 };
-use anabranch_proto::v1 as proto;
 use anabranch_types::{AttachmentArn, AttachmentKind};
 use std::ops::RangeInclusive;
 use std::time::Duration;

@@ -3,8 +3,8 @@
 use crate::call::Call;
 use crate::errors::CallError;
 use crate::wire::queues::{arn_in, attributes_in, create_in, list_in, queue_out, summary_out};
-use anabranch_api::{DeleteQueue, DescribeQueue, UpdateQueue};
 use anabranch_proto::v1::*;
+use anabranch_service::{DeleteQueue, DescribeQueue, UpdateQueue};
 use anabranch_types::AttachmentKind;
 
 pub(super) async fn create_queue(call: &Call, request: CreateQueueRequest) -> Result<CreateQueueResponse, CallError> {

@@ -6,10 +6,12 @@ use crate::follow;
 use crate::produce;
 use crate::streaming::{self, StreamResult};
 use crate::wire;
-use anabranch_api::{ApiError, GetRecords, GetShardIterator, PutEntry, PutRecord, PutRecords, ShardIterator, messages};
 use anabranch_proto::v1::PutEntry as SentEntry;
 use anabranch_proto::v1::put_result::Result as Outcome;
 use anabranch_proto::v1::*;
+use anabranch_service::{
+    ApiError, GetRecords, GetShardIterator, PutEntry, PutRecord, PutRecords, ShardIterator, messages,
+};
 use anabranch_types::{SequenceNumber, limits};
 use tonic::{Request, Streaming};
 

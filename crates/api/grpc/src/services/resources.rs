@@ -3,10 +3,10 @@
 use crate::call::Call;
 use crate::errors::CallError;
 use crate::wire;
-use anabranch_api::{
+use anabranch_proto::v1::*;
+use anabranch_service::{
     DeleteResourcePolicy, GetResourcePolicy, ListTagsForResource, PutResourcePolicy, TagResource, UntagResource,
 };
-use anabranch_proto::v1::*;
 
 pub(super) async fn tag_resource(call: &Call, request: TagResourceRequest) -> Result<TagResourceResponse, CallError> {
     let context = call.context();

@@ -3,12 +3,12 @@
 use crate::call::Call;
 use crate::errors::CallError;
 use crate::wire;
-use anabranch_api::{
+use anabranch_proto::v1::*;
+use anabranch_service::{
     DecreaseStreamRetentionPeriod, DisableEnhancedMonitoring, EnableEnhancedMonitoring, IncreaseStreamRetentionPeriod,
     StartStreamEncryption, StopStreamEncryption, UpdateMaxRecordSize, UpdateStreamLimits, UpdateStreamMode,
     UpdateStreamRecordDistributionStrategy, UpdateStreamWarmThroughput,
 };
-use anabranch_proto::v1::*;
 
 pub(super) async fn increase_stream_retention_period(
     call: &Call,

@@ -3,8 +3,8 @@
 use crate::call::Call;
 use crate::errors::CallError;
 use crate::wire;
-use anabranch_api::{DescribeStreamStorage, SetShortRetention, UpdateStreamCap, UpdateStreamProtection};
 use anabranch_proto::v1::*;
+use anabranch_service::{DescribeStreamStorage, SetShortRetention, UpdateStreamCap, UpdateStreamProtection};
 use anabranch_types::StreamCap;
 use std::num::NonZeroU64;
 

@@ -8,11 +8,11 @@ pub(super) use super::trim::*;
 use crate::call::Call;
 use crate::errors::CallError;
 use crate::wire;
-use anabranch_api::{
+use anabranch_proto::v1::*;
+use anabranch_service::{
     CreateStream, DeleteStream, DescribeStream, DescribeStreamSummary, ListShards, ListStreams, ListTopKeys,
     MeasureShardLoad, MergeShards, RebalanceStream, ShardPage, SplitShard, Traffic, UpdateShardCount,
 };
-use anabranch_proto::v1::*;
 use anabranch_types::{HashKey, ShardId, StreamMode};
 use std::num::NonZeroU32;
 use tonic::Response;

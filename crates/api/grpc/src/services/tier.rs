@@ -3,12 +3,12 @@
 use crate::call::Call;
 use crate::errors::CallError;
 use crate::wire;
-use anabranch_api::{GiveUpTierRange, UpdateLocalRetention, VerifyTier};
 use anabranch_proto::v1::update_local_retention_request::Setting;
 use anabranch_proto::v1::{
     GiveUpTierRangeRequest, GiveUpTierRangeResponse, TierRange, UpdateLocalRetentionRequest,
     UpdateLocalRetentionResponse, VerifyTierRequest, VerifyTierResponse,
 };
+use anabranch_service::{GiveUpTierRange, UpdateLocalRetention, VerifyTier};
 use anabranch_types::{Counter, SequenceNumber, ShardId};
 use std::time::Duration;
 
@@ -63,7 +63,7 @@ pub(super) async fn give_up_tier_range(
     Ok(GiveUpTierRangeResponse { range: Some(range_out(range)) })
 }
 
-fn range_out(range: anabranch_api::TierRange) -> TierRange {
+fn range_out(range: anabranch_service::TierRange) -> TierRange {
     TierRange {
         first_sequence_number: range.first.to_string(),
         last_sequence_number: range.last.to_string(),

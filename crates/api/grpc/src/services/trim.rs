@@ -3,10 +3,10 @@
 use crate::call::Call;
 use crate::errors::CallError;
 use crate::wire;
-use anabranch_api::{DescribeTrim, ErasingNode, TrimPoint, TrimStream};
 use anabranch_proto::v1::describe_trim_response::Node;
 use anabranch_proto::v1::trim_stream_request::Before;
 use anabranch_proto::v1::{DescribeTrimRequest, DescribeTrimResponse, TrimStreamRequest, TrimStreamResponse};
+use anabranch_service::{DescribeTrim, ErasingNode, TrimPoint, TrimStream};
 use anabranch_types::SequenceNumber;
 
 pub(super) async fn trim_stream(call: &Call, request: TrimStreamRequest) -> Result<TrimStreamResponse, CallError> {

@@ -2,8 +2,8 @@
 
 use super::time_out;
 use crate::errors::CallError;
-use anabranch_api::BillingCommitment;
 use anabranch_proto::v1::{Commitment, CommitmentStatus};
+use anabranch_service::BillingCommitment;
 
 /// Reads the field `commitment`. Returns whether it is enabled.
 pub(crate) fn commitment_in(status: CommitmentStatus) -> Result<bool, CallError> {

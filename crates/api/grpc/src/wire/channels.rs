@@ -2,8 +2,10 @@
 
 use super::{consumer_name_in, stream_in, tags_in, time_out};
 use crate::errors::CallError;
-use anabranch_api::{Attached, Channel, ChannelDescription, CreateChannel, RequestContext, default_channel_settings};
 use anabranch_proto::v1 as proto;
+use anabranch_service::{
+    Attached, Channel, ChannelDescription, CreateChannel, RequestContext, default_channel_settings,
+};
 use anabranch_types::{ChannelCompression, ChannelSettings, KmsKeyId, RecordFormat, S3Bucket, StorageClass};
 use std::time::Duration;
 

@@ -2,8 +2,8 @@
 
 use super::{NAME_RULE, stream_arn_in, time_out};
 use crate::errors::CallError;
-use anabranch_api::{Consumer, ConsumerSelector, RequestContext, messages};
 use anabranch_proto::v1 as proto;
+use anabranch_service::{Consumer, ConsumerSelector, RequestContext, messages};
 use anabranch_types::{ConsumerArn, ConsumerName};
 use proto::consumer_ref::By;
 

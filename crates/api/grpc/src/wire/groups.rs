@@ -2,14 +2,14 @@
 
 use super::{consumer_name_in, duration_out, records_out, stream_in, time_in, time_out};
 use crate::errors::{CallError, error_message};
-use anabranch_api::group_limits::{LEASE_TIMES, WORKER_NAME_BYTES_MAX};
-use anabranch_api::{
-    Checkpoint, Consume, Epoch, ExpiryGap, GroupDescription, GroupEvent, GroupSelector, GroupStart, GroupSummary,
-    GroupUpdate, LeaseId, Release, ShardProgress, StreamSelector,
-};
 use anabranch_proto::v1::consume_response::{Event, Granted, Heartbeat, Records, Trimmed, Unreadable};
 use anabranch_proto::v1::group_start::At;
 use anabranch_proto::v1::{self as proto, describe_consumer_group_response, list_consumer_groups_response};
+use anabranch_service::group_limits::{LEASE_TIMES, WORKER_NAME_BYTES_MAX};
+use anabranch_service::{
+    Checkpoint, Consume, Epoch, ExpiryGap, GroupDescription, GroupEvent, GroupSelector, GroupStart, GroupSummary,
+    GroupUpdate, LeaseId, Release, ShardProgress, StreamSelector,
+};
 use anabranch_types::{SequenceNumber, ShardId};
 use std::time::Duration;
 

@@ -2,10 +2,10 @@
 
 use super::{consumer_name_in, limit_in, stream_arn_in, stream_in, tags_in, time_in, time_out};
 use crate::errors::CallError;
-use anabranch_api::{
+use anabranch_proto::v1 as proto;
+use anabranch_service::{
     Attached, CreateQueue, ListAttachments, Queue, QueueAttributes, RequestContext, StreamFilter, attachment_arn,
 };
-use anabranch_proto::v1 as proto;
 use anabranch_types::{AttachmentArn, AttachmentKind, QueuePosition, QueueSettings};
 use std::num::NonZeroU32;
 use std::time::Duration;

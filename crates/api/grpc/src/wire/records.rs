@@ -2,8 +2,10 @@
 
 use super::{range_out, time_in, time_out};
 use crate::errors::CallError;
-use anabranch_api::{ApiError, ChildShard, IteratorStart, PutEntry, PutRecordOutput, ReadRecords, Record, messages};
 use anabranch_proto::v1 as proto;
+use anabranch_service::{
+    ApiError, ChildShard, IteratorStart, PutEntry, PutRecordOutput, ReadRecords, Record, messages,
+};
 use anabranch_types::{HashKey, PartitionKey, SequenceNumber, limits};
 use std::fmt::Write;
 

@@ -2,8 +2,8 @@
 
 use super::{name_in, own_arn};
 use crate::errors::CallError;
-use anabranch_api::{RequestContext, ResourceArn, messages};
 use anabranch_proto::v1 as proto;
+use anabranch_service::{RequestContext, ResourceArn, messages};
 use anabranch_types::{TagKey, TagValue, Tags};
 use proto::resource_ref::By;
 use std::collections::BTreeSet;

@@ -1,8 +1,8 @@
 //! Stream settings: mode, record size, retention, encryption key and metrics.
 
 use crate::errors::CallError;
-use anabranch_api::WarmThroughput;
 use anabranch_proto::v1 as proto;
+use anabranch_service::WarmThroughput;
 use anabranch_types::{KmsKeyId, RecordDistribution, ShardMetric, ShardMetrics, StreamMode, limits};
 
 const HOUR_SECONDS: i64 = 3_600;

@@ -2,8 +2,8 @@
 
 use super::{mode_out, range_out, time_in, time_out};
 use crate::errors::CallError;
-use anabranch_api::{Shard, ShardFilter, StreamStatus, StreamSummary};
 use anabranch_proto::v1 as proto;
+use anabranch_service::{Shard, ShardFilter, StreamStatus, StreamSummary};
 use anabranch_types::ShardId;
 
 pub(crate) fn status_out(status: StreamStatus) -> i32 {

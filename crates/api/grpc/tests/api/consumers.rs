@@ -2,13 +2,13 @@
 
 use crate::fake::{ARN, CONSUMER, CREATED, child, number, record};
 use crate::harness::{Harness, account, details, orders};
-use anabranch_api::testing::Events;
-use anabranch_api::{ApiError, ErrorCode, SubscribeToShardEvent};
 use anabranch_grpc_api::{GrpcLimits, GrpcOptions};
 use anabranch_http::Verification;
 use anabranch_proto::v1::consumer_ref::{By, InStream};
 use anabranch_proto::v1::starting_position::{Here, Start};
 use anabranch_proto::v1::*;
+use anabranch_service::testing::Events;
+use anabranch_service::{ApiError, ErrorCode, SubscribeToShardEvent};
 use std::time::Duration;
 use tonic::{Code, Streaming};
 

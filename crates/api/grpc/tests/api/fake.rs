@@ -1,9 +1,9 @@
 //! The fixed results of the fake backend. Tests replace the handlers behind the streaming methods.
 
 use crate::harness::account;
-use anabranch_api::testing::{Events, FakeKinesis};
-use anabranch_api::*;
 use anabranch_runtime::Env;
+use anabranch_service::testing::{Events, FakeKinesis};
+use anabranch_service::*;
 use anabranch_types::{
     ConsumerArn, Counter, HashKeyRange, KmsKeyId, SequenceNumber, ShardEpoch, ShardId, ShardMetric, ShardMetrics,
     StreamArn, StreamMode, TagKey, TagValue, Tags, Timestamp,

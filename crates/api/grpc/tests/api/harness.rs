@@ -2,8 +2,6 @@
 
 use crate::fake::fake;
 use crate::net::Link;
-use anabranch_api::Kinesis;
-use anabranch_api::testing::FakeKinesis;
 use anabranch_grpc_api::{GrpcApi, GrpcOptions};
 use anabranch_http::testing::{NOW, NoService};
 use anabranch_http::{Backend, HttpOptions, HttpServer, Verification};
@@ -14,6 +12,8 @@ use anabranch_proto::v1::records_client::RecordsClient;
 use anabranch_proto::v1::resources_client::ResourcesClient;
 use anabranch_proto::v1::streams_client::StreamsClient;
 use anabranch_runtime::{Env, MemoryBudget};
+use anabranch_service::Kinesis;
+use anabranch_service::testing::FakeKinesis;
 use anabranch_types::AccountId;
 use prost::Message;
 use std::sync::Arc;

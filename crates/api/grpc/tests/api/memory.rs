@@ -2,10 +2,10 @@
 
 use crate::fake::stored;
 use crate::harness::{Harness, entry, orders};
-use anabranch_api::PutRecordsOutput;
 use anabranch_proto::v1::produce_request::Step;
 use anabranch_proto::v1::*;
 use anabranch_runtime::SLOW_AFTER;
+use anabranch_service::PutRecordsOutput;
 use futures::{FutureExt, StreamExt, stream};
 use http::uri::PathAndQuery;
 use std::sync::Mutex;

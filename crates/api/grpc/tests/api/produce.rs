@@ -3,8 +3,6 @@
 use crate::fake::stored;
 use crate::harness::{Harness, account, details, entry, orders};
 use crate::net::Link;
-use anabranch_api::testing::FakeKinesis;
-use anabranch_api::{ApiError, ErrorCode, PutRecords, PutRecordsOutput, PutResult, messages};
 use anabranch_grpc_api::{GrpcLimits, GrpcOptions};
 use anabranch_http::Verification;
 use anabranch_proto::health::v1::HealthCheckRequest;
@@ -13,6 +11,8 @@ use anabranch_proto::v1::produce_request::Step;
 use anabranch_proto::v1::records_client::RecordsClient;
 use anabranch_proto::v1::*;
 use anabranch_runtime::SLOW_AFTER;
+use anabranch_service::testing::FakeKinesis;
+use anabranch_service::{ApiError, ErrorCode, PutRecords, PutRecordsOutput, PutResult, messages};
 use futures::stream;
 use futures::{FutureExt, StreamExt};
 use http::uri::PathAndQuery;
@@ -137,7 +137,7 @@ fn remember(fake: &FakeKinesis, outcome: impl Fn(&str, usize) -> PutResult + Sen
         let (log, outcome) = (Arc::clone(&log), Arc::clone(&outcome));
         async move {
             let mut log = log.lock().expect("the lock is not poisoned");
-            let result = |(nth, entry): (usize, &anabranch_api::PutEntry)| {
+            let result = |(nth, entry): (usize, &anabranch_service::PutEntry)| {
                 let result = outcome(entry.partition_key.as_str(), nth);
                 if result.is_ok() {
                     log.push(entry.partition_key.as_str().to_owned());

@@ -2,9 +2,9 @@
 
 use crate::fake::{ARN, CONSUMER};
 use crate::harness::{Harness, details};
-use anabranch_api::ResourceArn;
 use anabranch_proto::v1::resource_ref::By;
 use anabranch_proto::v1::*;
+use anabranch_service::ResourceArn;
 use tonic::Code;
 
 fn named(name: &str) -> Option<ResourceRef> {

@@ -96,7 +96,7 @@ async fn the_settings_of_a_stream_are_changed() {
 #[tokio::test(start_paused = true)]
 async fn a_stream_is_measured_rebalanced_and_given_limits() {
     let harness = Harness::open();
-    harness.fake.measure_shard_load.returns(vec![anabranch_api::ShardWriteLoad {
+    harness.fake.measure_shard_load.returns(vec![anabranch_service::ShardWriteLoad {
         shard: ShardId(3),
         bytes_per_second: 10,
         records_per_second: 2,
@@ -105,8 +105,8 @@ async fn a_stream_is_measured_rebalanced_and_given_limits() {
         split_at: None,
         heaviest_key: None,
     }]);
-    let moves = vec![anabranch_api::MovingShard { shard: ShardId(3), from: GroupId(1), to: GroupId(2) }];
-    harness.fake.rebalance_stream.returns(anabranch_api::Rebalance { moves, pending_groups: 4 });
+    let moves = vec![anabranch_service::MovingShard { shard: ShardId(3), from: GroupId(1), to: GroupId(2) }];
+    harness.fake.rebalance_stream.returns(anabranch_service::Rebalance { moves, pending_groups: 4 });
     let mut client = harness.streams().await;
     let shard_id = "shardId-000000000003".to_owned();
 

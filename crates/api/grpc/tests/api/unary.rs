@@ -40,7 +40,7 @@ async fn streams_are_created_listed_described_and_deleted() {
     client.delete_stream(DeleteStreamRequest { stream: arn, enforce_consumer_deletion: true }).await.expect("deleted");
     let name = anabranch_types::StreamName::new("orders").expect("a name");
     let count = std::num::NonZeroU32::new(3).expect("not 0");
-    let made = format!("{:?}", anabranch_api::CreateStream::provisioned(name, count));
+    let made = format!("{:?}", anabranch_service::CreateStream::provisioned(name, count));
     assert_eq!(
         harness.fake.seen(),
         [

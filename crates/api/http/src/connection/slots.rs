@@ -8,8 +8,8 @@ mod table;
 pub(super) use footprint::Buffers;
 pub use table::ConnectionMemory;
 
-use anabranch_api::Origin;
 use anabranch_runtime::{Holder, Pools};
+use anabranch_service::Origin;
 use footprint::Footprint;
 use parking_lot::Mutex;
 use std::sync::Arc;

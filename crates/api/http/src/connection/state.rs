@@ -2,8 +2,8 @@
 
 use super::last_signer::LastSigner;
 use super::slots::Slot;
-use anabranch_api::{Origin, Principal};
 use anabranch_runtime::{Holder, MemoryBudget, Outflow};
+use anabranch_service::{Origin, Principal};
 use tokio_util::sync::CancellationToken;
 
 /// Where a connection comes from and how to close it. Clones share the slot and the token.

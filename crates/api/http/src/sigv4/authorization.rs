@@ -3,7 +3,7 @@
 use super::errors;
 use super::query::Query;
 use crate::dates;
-use anabranch_api::ApiError;
+use anabranch_service::ApiError;
 use anabranch_types::Timestamp;
 use http::header::{AUTHORIZATION, DATE};
 use http::request::Parts;

@@ -2,7 +2,7 @@
 
 use super::query::Query;
 use super::{Verification, Verifier, session};
-use anabranch_api::{ApiError, ErrorCode, Origin, Principal};
+use anabranch_service::{ApiError, ErrorCode, Origin, Principal};
 use anabranch_types::Timestamp;
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::digest::{SHA256, digest};

@@ -1,7 +1,7 @@
 //! The credentials that signatures are checked against.
 
-pub use anabranch_api::SecretKey;
-use anabranch_api::Session;
+pub use anabranch_service::SecretKey;
+use anabranch_service::Session;
 use std::fmt;
 use std::sync::Arc;
 

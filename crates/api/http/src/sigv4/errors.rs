@@ -1,7 +1,7 @@
 //! Signature errors, with AWS's messages where they are known.
 
 use crate::text::shortened;
-use anabranch_api::{ApiError, ErrorCode};
+use anabranch_service::{ApiError, ErrorCode};
 use std::borrow::Cow;
 
 /// The signature does not match. Every cause gets the same message, so that probing reveals nothing. Source: AWS

@@ -1,7 +1,7 @@
 //! The credential scope: the access key, and the day, region and service of the signing key.
 
 use super::errors;
-use anabranch_api::ApiError;
+use anabranch_service::ApiError;
 use anabranch_types::Region;
 
 const TERMINATOR: &str = "aws4_request";
@@ -70,7 +70,7 @@ impl Scope {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use anabranch_api::ErrorCode;
+    use anabranch_service::ErrorCode;
 
     const DATE: &str = "20130524T000000Z";
 

@@ -2,7 +2,7 @@
 
 use super::query::Query;
 use super::{Credentials, SecretKey, errors};
-use anabranch_api::{ApiError, Session, expired_token};
+use anabranch_service::{ApiError, Session, expired_token};
 use anabranch_types::Timestamp;
 use http::HeaderValue;
 use http::request::Parts;

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::testing::{ACCESS_KEY, ClientSigner, OneKey, sha256_hex};
-use anabranch_api::ErrorCode;
+use anabranch_service::ErrorCode;
 use http::Request;
 use proptest::prelude::*;
 use std::sync::Arc;

@@ -26,7 +26,7 @@ fn post(headers: &[(&str, &str)], body: &'static str) -> Request<Full<Bytes>> {
 /// The status and body of the response to a local or remote client.
 async fn response_to(server: &HttpServer, request: Request<Full<Bytes>>, from_this_machine: bool) -> (u16, String) {
     let address = from_this_machine.then_some(std::net::Ipv4Addr::LOCALHOST.into());
-    let origin = anabranch_api::Origin { address, is_tls: false };
+    let origin = anabranch_service::Origin { address, is_tls: false };
     read(server.handle_on(request, &ConnectionState { origin, ..Default::default() }).await).await
 }
 

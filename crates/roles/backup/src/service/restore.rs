@@ -6,7 +6,6 @@
 use super::{BackupService, CallFailed, PAGE_TIME, rejected};
 use crate::call::{Call, LatestRestore, RESTORE_ENDED, RestoreInfo};
 use crate::manifest::time_of;
-use anabranch_api::{Principal, RequestContext};
 use anabranch_catalog::{
     AdoptStream, BeginDeleteStreamByUid, BeginRestore, BeginStreamRestore, BorrowTier, CancelRestore, Command,
     FinishRestore, Image, Restore, RestoreError, RestoreStage, Shard, ShardMap, StreamMap, StreamStatus, TokenSecret,
@@ -14,6 +13,7 @@ use anabranch_catalog::{
 use anabranch_cluster::{BackupCall, NewShards, pack, propose, unpack};
 use anabranch_coordination::{Command as CoordinationCommand, Reply, decode};
 use anabranch_queue::{Call as QueueCall, QueueKey};
+use anabranch_service::{Principal, RequestContext};
 use anabranch_types::limits::RETENTION_MAX;
 use anabranch_types::{AccountId, AttachmentId, ClusterId, GroupId, Region, RequestId, ShardId, StreamName, StreamUid};
 use bytes::Bytes;
@@ -232,7 +232,7 @@ impl BackupService {
             account: self.account,
             region: Region::parse("us-east-1").expect("a valid region"),
             deadline: self.deadline(),
-            numbering: anabranch_api::Numbering::None,
+            numbering: anabranch_service::Numbering::None,
             spans: std::collections::BTreeMap::new(),
             stream_uid: None,
             outflow: None,

@@ -4,11 +4,11 @@ use super::find;
 use super::starts::starts;
 use crate::gateway::Gateway;
 use crate::{convert, tags};
-use anabranch_api::{ApiError, IteratorStart, RequestContext, messages};
 use anabranch_catalog::{
     Attachment, AttachmentChange, AttachmentError, AttachmentSettings, Command, CreateAttachment, DeleteAttachment,
     Recorded, StreamMap, UpdateAttachment,
 };
+use anabranch_service::{ApiError, IteratorStart, RequestContext, messages};
 use anabranch_types::limits::CHANNELS_PER_STREAM_MAX;
 use anabranch_types::{AttachmentArn, AttachmentId, AttachmentKind, ConsumerName, MapVersion, Tags};
 use std::sync::Arc;

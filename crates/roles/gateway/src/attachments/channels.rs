@@ -4,12 +4,12 @@ use super::{change, describe, find};
 use crate::delivery::ChannelHandle;
 use crate::gateway::Gateway;
 use crate::resolve;
-use anabranch_api::{
+use anabranch_catalog::{Attachment, AttachmentChange, AttachmentSettings, StreamMap};
+use anabranch_channel::Destination;
+use anabranch_service::{
     ApiError, Channel, ChannelDescription, CreateChannel, DeleteChannel, DescribeChannel, ErrorCode, IteratorStart,
     RequestContext, UpdateChannel, messages,
 };
-use anabranch_catalog::{Attachment, AttachmentChange, AttachmentSettings, StreamMap};
-use anabranch_channel::Destination;
 use anabranch_types::limits::CHANNEL_FRESHNESS_SECONDS;
 use anabranch_types::{AttachmentId, AttachmentKind};
 use std::time::Duration;

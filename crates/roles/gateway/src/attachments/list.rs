@@ -3,8 +3,8 @@
 use super::describe;
 use crate::gateway::{Gateway, token_keys};
 use crate::tokens::page::{self, Cursor, Page};
-use anabranch_api::{ApiError, AttachmentPage, ListAttachments, RequestContext, StreamFilter, messages};
 use anabranch_catalog::ShardMap;
+use anabranch_service::{ApiError, AttachmentPage, ListAttachments, RequestContext, StreamFilter, messages};
 use anabranch_types::limits::LIST_ATTACHMENTS_MAX;
 use anabranch_types::{AttachmentKind, StreamUid};
 use std::collections::BTreeSet;

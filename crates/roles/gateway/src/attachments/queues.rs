@@ -3,11 +3,11 @@
 use super::{change, describe, find};
 use crate::gateway::Gateway;
 use crate::resolve;
-use anabranch_api::{
+use anabranch_catalog::{Attachment, AttachmentChange, AttachmentSettings, StreamMap, TokenSecret};
+use anabranch_service::{
     ApiError, CreateQueue, DeleteQueue, DescribeQueue, IteratorStart, Queue, QueueAttributes, RequestContext,
     UpdateQueue, messages,
 };
-use anabranch_catalog::{Attachment, AttachmentChange, AttachmentSettings, StreamMap, TokenSecret};
 use anabranch_types::{AttachmentKind, QueuePosition, QueueSettings};
 use std::num::NonZeroU32;
 use std::time::Duration;

@@ -2,8 +2,8 @@
 
 use crate::gateway::Gateway;
 use crate::records::get_shard_iterator::first_counter;
-use anabranch_api::{ApiError, ErrorCode, IteratorStart, RequestContext};
 use anabranch_catalog::{Shard, StreamMap};
+use anabranch_service::{ApiError, ErrorCode, IteratorStart, RequestContext};
 use anabranch_types::{Counter, ShardId};
 use futures::future::try_join_all;
 use std::collections::BTreeMap;

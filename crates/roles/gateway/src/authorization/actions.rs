@@ -1,6 +1,6 @@
 //! The IAM actions that requests can need.
 
-use anabranch_api::Operation;
+use anabranch_service::Operation;
 use anabranch_table::Access;
 
 /// The actions of consumer groups, which AWS does not have.

@@ -5,9 +5,9 @@ use super::policy_cache::PolicyCache;
 use crate::audit;
 use crate::gateway::Gateway;
 use crate::target::{Found, Target};
-use anabranch_api::audit::Outcome;
-use anabranch_api::{ApiError, ErrorCode, Operation, RequestContext, messages};
 use anabranch_policy::{Denial, Details, Request, Resource, Source, decide};
+use anabranch_service::audit::Outcome;
+use anabranch_service::{ApiError, ErrorCode, Operation, RequestContext, messages};
 use anabranch_telemetry::record_stream;
 use std::sync::Arc;
 

@@ -3,8 +3,8 @@
 use super::authorized_gateway::AuthorizedGateway;
 use crate::target::Target;
 use crate::{attachments, browse, coordination, groups, resolve};
-use anabranch_api::*;
 use anabranch_coordination::{Query, Reply};
+use anabranch_service::*;
 use anabranch_table::{Query as TableQuery, Read, Response};
 use anabranch_types::{HashKey, ShardId, StreamName};
 

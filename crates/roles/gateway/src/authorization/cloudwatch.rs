@@ -1,10 +1,10 @@
 //! Authorizes CloudWatch and STS calls, then serves them.
 
 use super::authorized_gateway::AuthorizedGateway;
-use anabranch_api::{ApiError, ErrorCode, IdentityService, MetricService, RequestContext};
 use anabranch_cluster::collect_metrics;
 use anabranch_metric_store::{Datum, Minute, Query, Reply, decode, encode};
 use anabranch_policy::user_arn;
+use anabranch_service::{ApiError, ErrorCode, IdentityService, MetricService, RequestContext};
 use futures::future::BoxFuture;
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Callers and their identity policies.
 
-use anabranch_api::Principal;
 use anabranch_policy::Policy;
+use anabranch_service::Principal;
 use std::sync::Arc;
 
 /// A caller, as seen by policy evaluation.

@@ -4,8 +4,8 @@ use super::authorized_gateway::AuthorizedGateway;
 use super::identity::Identity;
 use crate::browse;
 use crate::target::{Found, Target};
-use anabranch_api::{ActionTarget, ApiError, ErrorCode, RequestContext, StreamOverview};
 use anabranch_policy::{Denial, Details, is_ever_allowed};
+use anabranch_service::{ActionTarget, ApiError, ErrorCode, RequestContext, StreamOverview};
 use anabranch_table::Access;
 
 /// A caller with one of these rights can already find out that the stream exists.

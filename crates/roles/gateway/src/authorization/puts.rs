@@ -4,7 +4,7 @@ use super::authorized_gateway::AuthorizedGateway;
 use crate::monitoring::record_rejected_put;
 use crate::resolve;
 use crate::target::Target;
-use anabranch_api::{ApiError, Call, ErrorCode, Operation, RequestContext, StreamSelector};
+use anabranch_service::{ApiError, Call, ErrorCode, Operation, RequestContext, StreamSelector};
 use anabranch_telemetry::{record_failure, record_stream};
 use tracing::{Instrument, Span, debug_span};
 

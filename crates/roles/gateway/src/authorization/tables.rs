@@ -3,9 +3,9 @@
 use super::authorized_gateway::AuthorizedGateway;
 use crate::coordination;
 use crate::target::Found;
-use anabranch_api::{ApiError, RequestContext};
 use anabranch_coordination::{Query, Reply};
 use anabranch_policy::Details;
+use anabranch_service::{ApiError, RequestContext};
 use anabranch_table::{Access, Command, Query as TableQuery, Response, TableChange, TableError};
 use anabranch_types::{TagKey, TagValue, Tags};
 use std::collections::{BTreeMap, BTreeSet};

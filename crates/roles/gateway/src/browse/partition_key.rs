@@ -2,8 +2,8 @@
 
 use super::read;
 use crate::gateway::Gateway;
-use anabranch_api::{Browse, BrowseStart, Numbering, Principal, Record, RequestContext};
 use anabranch_catalog::StreamMap;
+use anabranch_service::{Browse, BrowseStart, Numbering, Principal, Record, RequestContext};
 use anabranch_types::{HashKey, Monotonic, PartitionKey, Region, RequestId, ShardId, StreamName};
 use futures::future::BoxFuture;
 use std::sync::Arc;

@@ -4,10 +4,10 @@ use crate::gateway::Gateway;
 use crate::groups::read_budget;
 use crate::records::get_shard_iterator::{first_counter, first_shown, known_shard};
 use crate::{encryption, resolve};
-use anabranch_api::{ApiError, Browse, BrowseStart, Browsed, IteratorStart, RequestContext, StreamSelector};
 use anabranch_catalog::{Shard, StreamMap};
 use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest, ShardKey};
 use anabranch_runtime::Holder;
+use anabranch_service::{ApiError, Browse, BrowseStart, Browsed, IteratorStart, RequestContext, StreamSelector};
 use anabranch_types::Counter;
 use std::time::Duration;
 

@@ -3,10 +3,10 @@
 use crate::gateway::{Gateway, token_keys};
 use crate::tokens::page::{self, Cursor, Page};
 use crate::{convert, resolve};
-use anabranch_api::{
+use anabranch_catalog::{StreamMap, StreamStatus, TokenKeys};
+use anabranch_service::{
     ApiError, ConsumerPage, ListStreamConsumers, ListStreamConsumersOutput, RequestContext, StreamSelector, messages,
 };
-use anabranch_catalog::{StreamMap, StreamStatus, TokenKeys};
 use anabranch_types::{ConsumerName, StreamArn, Timestamp, limits};
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
 //! Resolves the consumer that a request names.
 
 use crate::gateway::Gateway;
-use anabranch_api::{ApiError, ConsumerSelector, RequestContext, messages};
 use anabranch_catalog::{Consumer, StreamMap};
+use anabranch_service::{ApiError, ConsumerSelector, RequestContext, messages};
 use anabranch_types::{ConsumerArn, ConsumerName, StreamArn};
 use std::sync::Arc;
 

@@ -3,8 +3,8 @@
 use crate::gateway::Gateway;
 use crate::tags::change;
 use crate::{convert, resolve};
-use anabranch_api::{ApiError, Consumer, RegisterStreamConsumer, RequestContext, StreamSelector, messages};
 use anabranch_catalog::{Consumer as CatalogConsumer, RegisterConsumer, RegisterConsumerError, RegisterTaggedConsumer};
+use anabranch_service::{ApiError, Consumer, RegisterStreamConsumer, RequestContext, StreamSelector, messages};
 use anabranch_types::limits::TAGS_PER_STREAM_MAX;
 
 pub(crate) async fn register_stream_consumer(

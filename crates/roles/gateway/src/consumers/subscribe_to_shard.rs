@@ -6,9 +6,9 @@ use crate::gateway::Gateway;
 use crate::monitoring::record_subscribe;
 use crate::records::get_shard_iterator::{first_shown, known_shard};
 use crate::{convert, resolve};
-use anabranch_api::{ApiError, ConsumerSelector, RequestContext, SubscribeToShard, Subscription, messages};
 use anabranch_catalog::{StreamMap, StreamStatus};
 use anabranch_cluster::NodeError;
+use anabranch_service::{ApiError, ConsumerSelector, RequestContext, SubscribeToShard, Subscription, messages};
 use anabranch_types::Counter;
 use std::sync::Arc;
 

@@ -6,12 +6,12 @@
 use super::cursor::{Batch, Cursor, Failure, Reader};
 use crate::gateway::Gateway;
 use crate::monitoring::record_event;
-use anabranch_api::{
-    ApiError, Call, ErrorCode, IteratorStart, Record, RequestContext, SubscribeToShardEvent, Subscription, messages,
-};
 use anabranch_catalog::{Shard, StreamMap};
 use anabranch_cluster::{ClusterView, NodeError, SubscriptionRead};
 use anabranch_runtime::{MOMENT, STALLED_AFTER};
+use anabranch_service::{
+    ApiError, Call, ErrorCode, IteratorStart, Record, RequestContext, SubscribeToShardEvent, Subscription, messages,
+};
 use anabranch_types::{ConsumerArn, Counter, Holder, MapVersion, Monotonic, SequenceNumber, StreamUid, Timestamp};
 use futures::future::{Either, select};
 use std::future::Future;

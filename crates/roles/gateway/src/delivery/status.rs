@@ -1,10 +1,10 @@
 //! The status of a channel's delivery. The lag is measured from the cursors, so it also grows if no worker runs.
 
 use super::ChannelHandle;
-use anabranch_api::ChannelDelivery;
 use anabranch_catalog::Shard;
 use anabranch_channel::{Cursor, Progress, Stage, utc};
 use anabranch_cluster::ReadRequest;
+use anabranch_service::ChannelDelivery;
 use anabranch_types::limits::RETENTION_MIN;
 use anabranch_types::{Monotonic, Timestamp};
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Maps key service errors to API errors. The details go only to the log.
 
 use crate::gateway::Gateway;
-use anabranch_api::{ApiError, messages};
 use anabranch_kms::KmsError;
+use anabranch_service::{ApiError, messages};
 use anabranch_types::{KmsKeyId, StreamUid};
 
 /// The API error for an unusable key of `stream`.

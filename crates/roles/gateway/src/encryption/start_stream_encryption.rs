@@ -5,9 +5,9 @@ use crate::convert;
 use crate::gateway::Gateway;
 use crate::resolve::{self};
 use crate::streams::retention::wait_until_applied;
-use anabranch_api::{ApiError, RequestContext, StartStreamEncryption, messages};
 use anabranch_catalog::{NodeRole, StartStreamEncryption as Command, StartStreamEncryptionError as CommandError};
 use anabranch_kms::KmsError;
+use anabranch_service::{ApiError, RequestContext, StartStreamEncryption, messages};
 use anabranch_types::{NodeId, StreamUid, WrappedKey};
 use futures::future::join_all;
 

@@ -3,11 +3,11 @@
 use crate::convert;
 use crate::gateway::Gateway;
 use crate::resolve::{self};
-use anabranch_api::{ApiError, RequestContext, StopStreamEncryption, messages};
 use anabranch_catalog::{
     StopStreamEncryption as Command, StopStreamEncryptionError as CommandError, StreamMap, StreamStatus,
 };
 use anabranch_kms::KmsError;
+use anabranch_service::{ApiError, RequestContext, StopStreamEncryption, messages};
 use anabranch_types::KmsKeyId;
 
 pub(crate) async fn stop_stream_encryption(

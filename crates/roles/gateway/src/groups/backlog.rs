@@ -2,9 +2,9 @@
 
 use super::reader::read_budget;
 use crate::gateway::Gateway;
-use anabranch_api::RequestContext;
 use anabranch_catalog::{Shard, StreamMap};
 use anabranch_cluster::{Attempt, NodeError, ReadRequest, ShardBacklog, ShardKey};
+use anabranch_service::RequestContext;
 use anabranch_types::Counter;
 use std::time::Duration;
 

@@ -7,11 +7,13 @@ use super::reader::next_counter;
 use super::time_left::delayed_time_left;
 use crate::coordination::unexpected_reply;
 use crate::gateway::Gateway;
-use anabranch_api::{ApiError, Backlog, GroupDescription, GroupDetail, GroupSelector, RequestContext, ShardProgress};
 use anabranch_catalog::{BACKLOG_LEVEL, Shard, StreamMap};
 use anabranch_cluster::{ReadGrant, ReadReply, ShardBacklog, lineage};
 use anabranch_coordination::{Query, Reply};
 use anabranch_lease::Position;
+use anabranch_service::{
+    ApiError, Backlog, GroupDescription, GroupDetail, GroupSelector, RequestContext, ShardProgress,
+};
 use anabranch_types::{Counter, SequenceNumber, ShardId};
 use futures::StreamExt;
 use std::sync::Arc;

@@ -5,9 +5,9 @@
 use super::backlog::CONCURRENT_READS;
 use super::describe::{first_record, probe};
 use crate::gateway::Gateway;
-use anabranch_api::{ExpiryGap, RequestContext};
 use anabranch_catalog::StreamMap;
 use anabranch_lease::Position;
+use anabranch_service::{ExpiryGap, RequestContext};
 use anabranch_types::limits::RETENTION_MIN;
 use anabranch_types::{Counter, MapVersion, SequenceNumber, ShardId, Timestamp};
 use futures::StreamExt;

@@ -14,11 +14,13 @@ use super::time_left::delayed_time_left;
 use crate::coordination::{self, unexpected_reply};
 use crate::gateway::Gateway;
 use crate::resolve;
-use anabranch_api::{ApiError, Checkpoint, ErrorCode, GroupDescription, RequestContext, ShardProgress, StreamSelector};
-use anabranch_api::{BrowseService, GroupDetail, TableService};
 use anabranch_catalog::{Parents, ShardMap, StreamMap};
 use anabranch_coordination::{Query, Reply};
 use anabranch_lease::Position;
+use anabranch_service::{
+    ApiError, Checkpoint, ErrorCode, GroupDescription, RequestContext, ShardProgress, StreamSelector,
+};
+use anabranch_service::{BrowseService, GroupDetail, TableService};
 use anabranch_table::kcl::{self, Lease};
 use anabranch_table::{Page, Query as TableQuery, Read, Response, TableDescription};
 use anabranch_types::{AccountId, Counter, SequenceNumber, ShardId, StreamName, Timestamp};

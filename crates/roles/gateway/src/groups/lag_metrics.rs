@@ -8,8 +8,8 @@ use super::kcl::{ApplicationLag, Survey};
 use crate::coordination;
 use crate::gateway::Gateway;
 use crate::monitoring::Gauge;
-use anabranch_api::{GroupSelector, GroupSummary, Principal, RequestContext, StreamSelector};
 use anabranch_coordination::{Query, Reply};
+use anabranch_service::{GroupSelector, GroupSummary, Principal, RequestContext, StreamSelector};
 use anabranch_types::{AccountId, ConsumerName, GroupId, Monotonic, Region, RequestId, StreamName};
 use parking_lot::Mutex;
 use std::cmp::Reverse;
@@ -110,7 +110,7 @@ fn own_context() -> RequestContext {
         account: AccountId::DEFAULT,
         region: Region::parse("us-east-1").expect("it is a region"),
         deadline: Monotonic::MAX,
-        numbering: anabranch_api::Numbering::None,
+        numbering: anabranch_service::Numbering::None,
         spans: std::collections::BTreeMap::new(),
         stream_uid: None,
         outflow: None,
@@ -146,7 +146,7 @@ async fn measure_groups(gateway: &Gateway, groups: &[ListedGroup]) -> (BTreeMap<
     for group in groups {
         let context = RequestContext { account: group.account, ..own_context() };
         let Ok((described, ..)) =
-            describe_lags(gateway, &context, &group.selector, anabranch_api::GroupDetail::Lag).await
+            describe_lags(gateway, &context, &group.selector, anabranch_service::GroupDetail::Lag).await
         else {
             continue;
         };

@@ -6,9 +6,9 @@
 use super::backlog::CONCURRENT_READS;
 use super::describe::{Unmeasured, lag};
 use crate::gateway::Gateway;
-use anabranch_api::RequestContext;
 use anabranch_catalog::StreamMap;
 use anabranch_lease::Position;
+use anabranch_service::RequestContext;
 use anabranch_types::{Counter, ShardId, StreamUid, Timestamp};
 use futures::future::join_all;
 use std::collections::BTreeMap;

@@ -5,11 +5,13 @@ use crate::consumers::{self, Batch, Cursor, Failure};
 use crate::gateway::Gateway;
 use crate::records::get_shard_iterator::{first_counter, known_shard};
 use crate::records::resume;
-use anabranch_api::{ApiError, Checkpoint, ErrorCode, GroupEvent, IteratorStart, LeaseId, RequestContext, messages};
 use anabranch_catalog::{Shard, StreamMap};
 use anabranch_cluster::{NodeError, SubscriptionRead};
 use anabranch_lease::Position;
 use anabranch_runtime::{Grant, MOMENT, SLOW_AFTER, STALLED_AFTER};
+use anabranch_service::{
+    ApiError, Checkpoint, ErrorCode, GroupEvent, IteratorStart, LeaseId, RequestContext, messages,
+};
 use anabranch_types::{Counter, MapVersion, RequestId, Timestamp};
 use futures::future::{OptionFuture, maybe_done};
 use std::ops::ControlFlow;

@@ -1,9 +1,9 @@
 //! The time until a reader loses records, when a shutdown or a step of the clocks delays their expiry.
 
 use crate::gateway::Gateway;
-use anabranch_api::{RequestContext, ShardProgress};
 use anabranch_catalog::StreamMap;
 use anabranch_cluster::{ExpiryCall, ExpiryReply};
+use anabranch_service::{RequestContext, ShardProgress};
 use anabranch_types::GroupId;
 use futures::future::join_all;
 use std::collections::BTreeMap;

@@ -2,10 +2,10 @@
 
 use crate::gateway::Gateway;
 use crate::records::send::SentPart;
-use anabranch_api::{Operation, SubscribeToShardEvent};
 use anabranch_catalog::StreamMap;
 use anabranch_cluster::{NodeError, ReadReply, RecordResult};
 use anabranch_metric_store::{KinesisMetric as Metric, Minute, Scope};
+use anabranch_service::{Operation, SubscribeToShardEvent};
 use anabranch_types::{ConsumerArn, Monotonic, ShardId, ShardMetric};
 
 /// The counts of one PutRecord or PutRecords call.

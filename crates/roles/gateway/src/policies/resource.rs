@@ -3,8 +3,8 @@
 use crate::consumers::lookup;
 use crate::gateway::Gateway;
 use crate::{attachments, resolve};
-use anabranch_api::{ApiError, ConsumerSelector, RequestContext, ResourceArn, StreamSelector, messages};
 use anabranch_catalog::StreamMap;
+use anabranch_service::{ApiError, ConsumerSelector, RequestContext, ResourceArn, StreamSelector, messages};
 use anabranch_types::MapVersion;
 use std::sync::Arc;
 

@@ -3,11 +3,11 @@
 use super::Queue;
 use crate::gateway::Gateway;
 use crate::resolve;
-use anabranch_api::{ApiError, CountQueueRecords, QueueCounts, RequestContext};
 use anabranch_cluster::NodeError;
 use anabranch_metric_store::KinesisMetric as Metric;
 use anabranch_queue::limits::COUNTED_MAX;
 use anabranch_queue::{Call, Counts};
+use anabranch_service::{ApiError, CountQueueRecords, QueueCounts, RequestContext};
 use anabranch_types::{AttachmentKind, GroupId, Monotonic};
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,12 +4,12 @@ use super::handles::{Handle, HandleKey};
 use super::{Queue, millis};
 use crate::gateway::Gateway;
 use crate::resolve;
-use anabranch_api::{
-    AcknowledgeQueueRecords, ApiError, ErrorCode, HandleResults, RequestContext, UpdateQueueRecordsVisibility,
-};
 use anabranch_cluster::NodeError;
 use anabranch_metric_store::KinesisMetric as Metric;
 use anabranch_queue::{Action, Call, Kind, Settled, Settlement};
+use anabranch_service::{
+    AcknowledgeQueueRecords, ApiError, ErrorCode, HandleResults, RequestContext, UpdateQueueRecordsVisibility,
+};
 use anabranch_types::{AttachmentArn, GroupId, Monotonic};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;

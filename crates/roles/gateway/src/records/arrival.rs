@@ -4,9 +4,9 @@
 
 use super::get_shard_iterator::locate;
 use crate::gateway::Gateway;
-use anabranch_api::{ApiError, RequestContext};
 use anabranch_catalog::StreamMap;
 use anabranch_cluster::ReadStart;
+use anabranch_service::{ApiError, RequestContext};
 use anabranch_types::{Counter, SequenceNumber, Timestamp};
 use std::time::Duration;
 

@@ -6,9 +6,9 @@
 mod ledger;
 
 use crate::gateway::Gateway;
-use anabranch_api::{ApiError, messages};
 use anabranch_catalog::StreamMap;
 use anabranch_cluster::{StreamSize, measure_stream};
+use anabranch_service::{ApiError, messages};
 use anabranch_types::{GroupId, StreamUid};
 use ledger::{Accuracy, Ledger, Measurement, Need, RECHECK_INTERVAL};
 use parking_lot::Mutex;

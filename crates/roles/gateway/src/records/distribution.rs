@@ -5,9 +5,9 @@
 
 use super::route::IndexedRecord;
 use crate::gateway::Gateway;
-use anabranch_api::{ApiError, Operation, PutEntry, messages};
 use anabranch_catalog::StreamMap;
 use anabranch_cluster::PutRecordIn;
+use anabranch_service::{ApiError, Operation, PutEntry, messages};
 use anabranch_types::{HashKey, IDEMPOTENCE_WINDOW_MAX, RecordDistribution, RecordId, StreamMode, WriterId};
 use std::sync::Arc;
 

@@ -12,13 +12,13 @@ use crate::monitoring::record_read;
 use crate::resolve;
 use crate::tokens::cipher::{KeyExpired, TokenError};
 use crate::tokens::iterator::Position;
-use anabranch_api::{
-    ApiError, ChildShard, GetRecords, GetRecordsOutput, ReadRecords, RequestContext, ShardIterator, TrimGap, messages,
-};
 use anabranch_catalog::{Shard, StreamMap, StreamStatus};
 use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest, ShardKey};
 use anabranch_limiter::Bucket;
 use anabranch_runtime::{Grant, PAGE_BYTES_MIN};
+use anabranch_service::{
+    ApiError, ChildShard, GetRecords, GetRecordsOutput, ReadRecords, RequestContext, ShardIterator, TrimGap, messages,
+};
 use anabranch_types::{Chunks, Counter, GroupId, Holder, ShardId, StreamArn, limits};
 use std::sync::Arc;
 use std::time::Duration;

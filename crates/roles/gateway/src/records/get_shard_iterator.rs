@@ -6,9 +6,11 @@ use crate::gateway::{Gateway, token_keys};
 use crate::resolve;
 use crate::streams::shown_as_of;
 use crate::tokens::iterator::Position;
-use anabranch_api::{ApiError, ErrorCode, GetShardIterator, IteratorStart, RequestContext, ShardIterator, messages};
 use anabranch_catalog::{Shard, StreamMap};
 use anabranch_cluster::{NodeError, ReadStart, ShardKey};
+use anabranch_service::{
+    ApiError, ErrorCode, GetShardIterator, IteratorStart, RequestContext, ShardIterator, messages,
+};
 use anabranch_types::limits::SIGNATURE_SKEW_MAX;
 use anabranch_types::{Counter, SequenceNumber, ShardId};
 use std::sync::Arc;

@@ -13,9 +13,9 @@
 use super::route::IndexedRecord;
 use super::send::put_by_leader;
 use crate::gateway::Gateway;
-use anabranch_api::{Numbering, RequestContext};
 use anabranch_catalog::{Shard, StreamMap};
 use anabranch_cluster::{NodeError, PutChunks, PutItem, PutRequest, RecordResult, RoutedBy, ShardKey, ViewWatch};
+use anabranch_service::{Numbering, RequestContext};
 use anabranch_types::{
     GroupId, HashKey, IDEMPOTENCE_WINDOW_MAX, Monotonic, RecordId, RequestId, ShardId, Timestamp, WriterId,
 };

@@ -5,8 +5,8 @@ use super::put_records::put;
 use crate::gateway::Gateway;
 use crate::monitoring::{PutMeter, record_rejected_put};
 use crate::resolve;
-use anabranch_api::{ApiError, Operation, PutRecord, PutRecordOutput, RequestContext, messages};
 use anabranch_catalog::StreamMap;
+use anabranch_service::{ApiError, Operation, PutRecord, PutRecordOutput, RequestContext, messages};
 use std::sync::Arc;
 
 pub(crate) async fn put_record(

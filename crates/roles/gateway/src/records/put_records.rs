@@ -12,13 +12,13 @@ use crate::encryption;
 use crate::gateway::Gateway;
 use crate::monitoring::{PutMeter, record_rejected_put};
 use crate::resolve;
-use anabranch_api::{
-    ApiError, ErrorCode, Numbering, Operation, PutEntry, PutRecordOutput, PutRecords, PutRecordsOutput, PutResult,
-    RequestContext, StreamSelector, messages,
-};
 use anabranch_catalog::StreamMap;
 use anabranch_cluster::{NodeError, RecordResult};
 use anabranch_runtime::Holder;
+use anabranch_service::{
+    ApiError, ErrorCode, Numbering, Operation, PutEntry, PutRecordOutput, PutRecords, PutRecordsOutput, PutResult,
+    RequestContext, StreamSelector, messages,
+};
 use anabranch_types::{
     AccountId, GroupId, HashKey, Monotonic, RecordId, RequestId, SequenceNumber, ShardEpoch, ShardId, limits,
 };
@@ -362,8 +362,8 @@ pub(crate) fn record_bytes_max(gateway: &Gateway, context: &RequestContext, stre
 
 #[cfg(feature = "planted-bugs")]
 mod planted {
-    use anabranch_api::Numbering;
     use anabranch_runtime::planted::{Bug, is_planted};
+    use anabranch_service::Numbering;
     use anabranch_types::RequestId;
 
     pub(super) fn use_writer_as_request_id(put: &mut super::Put<'_>) {

@@ -6,9 +6,9 @@
 use super::get_shard_iterator::locate;
 use crate::gateway::Gateway;
 use crate::tokens::iterator::Position;
-use anabranch_api::{ApiError, RequestContext};
 use anabranch_catalog::{Shard, StreamMap};
 use anabranch_cluster::ReadStart;
+use anabranch_service::{ApiError, RequestContext};
 use anabranch_types::{Counter, SequenceNumber};
 
 /// The first counter to read for a reader that continues at `next`, which is that of `number` or the one after it.

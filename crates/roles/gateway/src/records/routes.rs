@@ -2,8 +2,8 @@
 
 use crate::gateway::Gateway;
 use crate::resolve;
-use anabranch_api::{RequestContext, Route, Routes, StreamSelector};
 use anabranch_catalog::{StreamMap, StreamStatus};
+use anabranch_service::{RequestContext, Route, Routes, StreamSelector};
 use anabranch_types::{HashKey, MapVersion, RecordDistribution, StreamMode, StreamUid};
 use std::sync::Arc;
 

@@ -5,10 +5,10 @@
 
 use super::create_stream::{new_stream, show_new_stream};
 use crate::gateway::Gateway;
-use anabranch_api::{ApiError, RequestContext, messages};
 use anabranch_catalog::{
     CreateAutoStream, CreateOnDemandStream, CreateOnDemandStreamError, CreateStreamError, StreamStatus,
 };
+use anabranch_service::{ApiError, RequestContext, messages};
 use anabranch_types::limits::{ON_DEMAND_SHARDS_INITIAL, ON_DEMAND_SHARDS_MAX};
 use anabranch_types::{RecordDistribution, StreamName};
 use std::num::NonZeroU32;

@@ -4,11 +4,11 @@ use super::create_on_demand_stream;
 use crate::gateway::Gateway;
 use crate::resolve::node_failed;
 use crate::tags;
-use anabranch_api::{ApiError, CreateStream, ErrorCode, RequestContext, messages};
 use anabranch_catalog::{
     CreateOnDemandStream, CreateStreamWithSettings, CreateStreamWithSettingsError as Rejection, InitialMode,
 };
 use anabranch_cluster::CreateStreamReply;
+use anabranch_service::{ApiError, CreateStream, ErrorCode, RequestContext, messages};
 use anabranch_types::{RecordDistribution, StreamMode, StreamName};
 use std::num::NonZeroU32;
 

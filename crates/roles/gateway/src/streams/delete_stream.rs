@@ -2,9 +2,9 @@
 
 use crate::gateway::Gateway;
 use crate::resolve::{node_failed, stream_name};
-use anabranch_api::{ApiError, DeleteStream, RequestContext, messages};
 use anabranch_catalog::StreamStatus;
 use anabranch_cluster::NodeError;
+use anabranch_service::{ApiError, DeleteStream, RequestContext, messages};
 use anabranch_types::StreamName;
 
 pub(crate) async fn delete_stream(

@@ -2,7 +2,7 @@
 
 use crate::gateway::Gateway;
 use crate::{convert, resolve};
-use anabranch_api::{ApiError, DescribeStream, RequestContext, StreamDescription};
+use anabranch_service::{ApiError, DescribeStream, RequestContext, StreamDescription};
 use anabranch_types::limits;
 
 pub(crate) async fn describe_stream(

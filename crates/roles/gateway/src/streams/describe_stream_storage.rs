@@ -2,8 +2,8 @@
 
 use crate::gateway::Gateway;
 use crate::resolve;
-use anabranch_api::{ApiError, DescribeStreamStorage, RequestContext, StreamStorage};
 use anabranch_cluster::{StreamSize, measure_stream};
+use anabranch_service::{ApiError, DescribeStreamStorage, RequestContext, StreamStorage};
 
 pub(crate) async fn describe_stream_storage(
     gateway: &Gateway,

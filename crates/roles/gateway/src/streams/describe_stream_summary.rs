@@ -2,7 +2,7 @@
 
 use crate::gateway::Gateway;
 use crate::{convert, resolve};
-use anabranch_api::{ApiError, DescribeStreamSummary, RequestContext, StreamDescriptionSummary};
+use anabranch_service::{ApiError, DescribeStreamSummary, RequestContext, StreamDescriptionSummary};
 use anabranch_types::AttachmentKind;
 
 pub(crate) async fn describe_stream_summary(

@@ -4,8 +4,8 @@ use crate::convert;
 use crate::gateway::{Gateway, token_keys};
 use crate::resolve;
 use crate::tokens::page::{self, Cursor, Page};
-use anabranch_api::{ApiError, ListShards, ListShardsOutput, RequestContext, ShardFilter, ShardPage, messages};
 use anabranch_catalog::{ShardFilter as CatalogFilter, StreamMap, StreamStatus, TokenKeys};
+use anabranch_service::{ApiError, ListShards, ListShardsOutput, RequestContext, ShardFilter, ShardPage, messages};
 use anabranch_types::{ShardId, StreamArn, Timestamp, limits};
 use std::sync::Arc;
 

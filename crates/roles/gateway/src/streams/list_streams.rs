@@ -3,7 +3,7 @@
 use crate::convert;
 use crate::gateway::{Gateway, token_keys};
 use crate::tokens::page::{self, Cursor, Page};
-use anabranch_api::{ApiError, ListStreams, ListStreamsOutput, RequestContext, StreamSummary, messages};
+use anabranch_service::{ApiError, ListStreams, ListStreamsOutput, RequestContext, StreamSummary, messages};
 use anabranch_types::{StreamName, limits};
 
 pub(crate) async fn list_streams(

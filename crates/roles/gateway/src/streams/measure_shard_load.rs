@@ -2,8 +2,8 @@
 
 use crate::gateway::Gateway;
 use crate::resolve;
-use anabranch_api::{ApiError, MeasureShardLoad, RequestContext, ShardWriteLoad};
 use anabranch_cluster::collect_loads;
+use anabranch_service::{ApiError, MeasureShardLoad, RequestContext, ShardWriteLoad};
 use std::time::Duration;
 
 /// A leader measures a stream only after a query, so a first query is repeated after this time.

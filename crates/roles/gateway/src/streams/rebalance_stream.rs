@@ -3,12 +3,12 @@
 use super::reshard;
 use crate::gateway::Gateway;
 use crate::resolve;
-use anabranch_api::{ApiError, MovingShard, Operation, Rebalance, RebalanceStream, RequestContext, messages};
 use anabranch_catalog::{
     PlacementOptions, RebalanceStream as Command, RebalanceStreamError, ShardMove, StepsError, StreamMap, StreamStatus,
     pending_groups, rebalance_moves,
 };
 use anabranch_cluster::{collect_reports, leaders_of};
+use anabranch_service::{ApiError, MovingShard, Operation, Rebalance, RebalanceStream, RequestContext, messages};
 use anabranch_types::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

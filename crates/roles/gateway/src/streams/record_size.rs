@@ -3,8 +3,8 @@
 use crate::convert;
 use crate::gateway::Gateway;
 use crate::resolve::{self};
-use anabranch_api::{ApiError, RequestContext, UpdateMaxRecordSize, messages};
 use anabranch_catalog::{UpdateMaxRecordSize as Command, UpdateMaxRecordSizeError};
+use anabranch_service::{ApiError, RequestContext, UpdateMaxRecordSize, messages};
 use anabranch_types::StreamName;
 
 pub(crate) async fn update_max_record_size(

@@ -5,8 +5,8 @@
 
 use crate::gateway::Gateway;
 use crate::resolve::{self};
-use anabranch_api::{ApiError, MergeShards, RequestContext, SplitShard, StreamSelector, messages};
 use anabranch_catalog::{BeginReshard, BeginReshardError, ReshardStep, Shard, StepsError, StreamMap, StreamStatus};
+use anabranch_service::{ApiError, MergeShards, RequestContext, SplitShard, StreamSelector, messages};
 use anabranch_types::{HashKey, MapVersion, ShardId, StreamMode};
 use std::sync::Arc;
 use std::time::Duration;

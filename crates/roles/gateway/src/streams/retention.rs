@@ -3,12 +3,12 @@
 use crate::convert;
 use crate::gateway::Gateway;
 use crate::resolve::{self};
-use anabranch_api::{
+use anabranch_catalog::{AbortReshard, RetentionDirection, SetRetention, SetRetentionError, StreamMap};
+use anabranch_cluster::ClusterView;
+use anabranch_service::{
     ApiError, DecreaseStreamRetentionPeriod, ErrorCode, IncreaseStreamRetentionPeriod, RequestContext,
     SetShortRetention, StreamSelector, messages,
 };
-use anabranch_catalog::{AbortReshard, RetentionDirection, SetRetention, SetRetentionError, StreamMap};
-use anabranch_cluster::ClusterView;
 use anabranch_types::limits::{RETENTION_DEFAULT, RETENTION_MAX, RETENTION_MIN};
 use anabranch_types::{MapVersion, StreamName, StreamUid};
 use futures::future::{Either, select};

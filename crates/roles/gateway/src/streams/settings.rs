@@ -3,15 +3,15 @@
 use super::reshard;
 use crate::gateway::Gateway;
 use crate::{convert, resolve};
-use anabranch_api::{
-    ApiError, RequestContext, StreamSelector, UpdateStreamCap, UpdateStreamLimits, UpdateStreamMode,
-    UpdateStreamProtection, UpdateStreamRecordDistributionStrategy, UpdateStreamWarmThroughput,
-    UpdateStreamWarmThroughputOutput, messages,
-};
 use anabranch_catalog::{
     Command, Recorded, SetDistribution, SetDistributionError, SetStreamCap, SetStreamLimits, SetStreamLimitsError,
     SetStreamProtection, UpdateStreamMode as ModeCommand, UpdateStreamModeError as ModeError, UpdateWarmThroughput,
     UpdateWarmThroughputError as WarmError,
+};
+use anabranch_service::{
+    ApiError, RequestContext, StreamSelector, UpdateStreamCap, UpdateStreamLimits, UpdateStreamMode,
+    UpdateStreamProtection, UpdateStreamRecordDistributionStrategy, UpdateStreamWarmThroughput,
+    UpdateStreamWarmThroughputOutput, messages,
 };
 use anabranch_types::{StreamMode, StreamUid};
 

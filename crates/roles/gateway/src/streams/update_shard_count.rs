@@ -3,10 +3,10 @@
 use super::reshard;
 use crate::convert;
 use crate::gateway::Gateway;
-use anabranch_api::{ApiError, RequestContext, UpdateShardCount, UpdateShardCountOutput, messages};
 use anabranch_catalog::{
     ScaleStream, ScalingRules, StreamMap, UpdateShardCount as Command, UpdateShardCountError as CommandError,
 };
+use anabranch_service::{ApiError, RequestContext, UpdateShardCount, UpdateShardCountOutput, messages};
 
 pub(crate) async fn update_shard_count(
     gateway: &Gateway,

@@ -4,10 +4,12 @@ use super::rules;
 use crate::consumers::lookup;
 use crate::gateway::Gateway;
 use crate::{attachments, resolve};
-use anabranch_api::{ApiError, ConsumerSelector, RequestContext, ResourceArn, StreamSelector, StreamStatus, messages};
 use anabranch_catalog::{
     AttachmentChange, Command, Recorded, TagChange, TagConsumer, TagConsumerError, TagStream, TagStreamError,
     UntagStream, UntagStreamError,
+};
+use anabranch_service::{
+    ApiError, ConsumerSelector, RequestContext, ResourceArn, StreamSelector, StreamStatus, messages,
 };
 use anabranch_types::limits::TAGS_PER_STREAM_MAX;
 use anabranch_types::{ConsumerArn, StreamName, Tags};

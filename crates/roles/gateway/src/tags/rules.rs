@@ -3,7 +3,7 @@
 //! What counts as a letter depends on a build's Unicode version. It is checked once here, because catalog replicas
 //! could disagree (D5).
 
-use anabranch_api::{ApiError, messages};
+use anabranch_service::{ApiError, messages};
 use anabranch_types::{AccountId, StreamName, TagKey, Tags};
 use std::collections::BTreeSet;
 

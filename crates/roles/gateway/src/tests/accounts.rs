@@ -2,7 +2,7 @@
 
 use super::world::{FakeStorage, World, context, named};
 use crate::{Gateway, GatewayOptions};
-use anabranch_api::{
+use anabranch_service::{
     BillingCommitment, ConsumerPage, DeleteStream, ErrorCode, Kinesis, ListStreamConsumers, ListStreams,
     RequestContext, UpdateAccountSettings,
 };

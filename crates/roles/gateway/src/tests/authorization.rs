@@ -3,9 +3,9 @@
 use super::leader::{Harness, call, create_stream};
 use super::world::{START, World, context, named};
 use crate::{AllowAll, AuthorizedGateway, Identities, Identity};
-use anabranch_api::*;
 use anabranch_catalog::{DeregisterConsumer, RegisterConsumer, RegisterTaggedConsumer, SetPolicy};
 use anabranch_policy::Policy;
+use anabranch_service::*;
 use anabranch_types::{
     AttachmentKind, ConsumerArn, ConsumerName, PartitionKey, RequestId, StreamArn, StreamLimits, StreamName, StreamUid,
     TagKey, TagValue, Tags,

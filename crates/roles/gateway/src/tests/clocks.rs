@@ -1,7 +1,7 @@
 //! Clock skew between a gateway and the group leaders.
 
 use super::world::{START, World, context, named};
-use anabranch_api::{ErrorCode, Kinesis, PutEntry, PutRecord};
+use anabranch_service::{ErrorCode, Kinesis, PutEntry, PutRecord};
 use anabranch_types::PartitionKey;
 use bytes::Bytes;
 use std::time::Duration;

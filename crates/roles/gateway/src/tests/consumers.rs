@@ -2,7 +2,7 @@
 
 use super::leader::Harness;
 use super::world::{World, context, named};
-use anabranch_api::{
+use anabranch_service::{
     ApiError, Consumer, ConsumerPage, ConsumerSelector, ConsumerStatus, DeleteStream, DeregisterStreamConsumer,
     DescribeStreamConsumer, DescribeStreamSummary, ErrorCode, Kinesis, ListStreamConsumers, RegisterStreamConsumer,
     RequestContext, messages,

@@ -1,15 +1,15 @@
 //! Encrypted streams.
 
 use super::world::{START, World, context, named};
-use anabranch_api::{
-    ApiError, DescribeStreamSummary, ErrorCode, GetRecords, IteratorStart, Kinesis, PutEntry, PutRecords, Record,
-    RegisterStreamConsumer, RequestContext, ShardIterator, StartStreamEncryption, StopStreamEncryption, StreamStatus,
-    SubscribeToShard, messages,
-};
 use anabranch_catalog::{FinishRetention, ReshardStep};
 use anabranch_cluster::ClusterView;
 use anabranch_kms::{DataKey, Kms, KmsError};
 use anabranch_runtime::MemoryBudget;
+use anabranch_service::{
+    ApiError, DescribeStreamSummary, ErrorCode, GetRecords, IteratorStart, Kinesis, PutEntry, PutRecords, Record,
+    RegisterStreamConsumer, RequestContext, ShardIterator, StartStreamEncryption, StopStreamEncryption, StreamStatus,
+    SubscribeToShard, messages,
+};
 use anabranch_types::{
     ConsumerName, HashKey, KmsKeyId, PartitionKey, RequestId, ShardId, StreamArn, StreamUid, Tags, WrappedKey,
 };

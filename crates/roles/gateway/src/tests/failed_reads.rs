@@ -2,8 +2,8 @@
 
 use super::leader::{Harness, call};
 use super::world::{ScriptedReads, World, named};
-use anabranch_api::{ErrorCode, GetShardIterator, IteratorStart, Kinesis};
 use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest};
+use anabranch_service::{ErrorCode, GetShardIterator, IteratorStart, Kinesis};
 use anabranch_types::{GroupId, limits};
 use std::sync::Arc;
 use std::time::Duration;

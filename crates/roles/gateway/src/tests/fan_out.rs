@@ -1,10 +1,10 @@
 //! Several subscribers at the tip of one shard.
 
 use super::world::{START, ScriptedReads, World, context};
-use anabranch_api::{
+use anabranch_cluster::{FeedPage, FeedReply, LEADER_CHECK_INTERVAL, LeaderRead, NodeError, ReadReply, RecordOut};
+use anabranch_service::{
     ErrorCode, IteratorStart, Kinesis, RegisterStreamConsumer, RequestContext, SubscribeToShard, Subscription,
 };
-use anabranch_cluster::{FeedPage, FeedReply, LEADER_CHECK_INTERVAL, LeaderRead, NodeError, ReadReply, RecordOut};
 use anabranch_types::{ConsumerName, Counter, RequestId, StreamArn, Tags};
 use futures::future::join;
 use futures::{FutureExt, TryStreamExt};

@@ -1,10 +1,10 @@
 //! The sizes of reads, and their waits for memory, over scripted storage.
 
 use super::world::{START, ScriptedReads, World, context};
-use anabranch_api::{ErrorCode, FollowPage, FollowPages, GetRecords, IteratorStart, Kinesis};
 use anabranch_cluster::{Attempt, Cause, NodeError, ReadReply, ReadRequest, RecordOut};
 use anabranch_limiter::Bucket;
 use anabranch_runtime::{Grant, MemoryBudget, response_cost};
+use anabranch_service::{ErrorCode, FollowPage, FollowPages, GetRecords, IteratorStart, Kinesis};
 use anabranch_types::{Counter, Holder, StreamUid};
 use futures::TryStreamExt;
 use std::sync::Arc;

@@ -2,13 +2,13 @@
 
 use super::world::{World, context, named};
 use crate::queue_records::handles::{Handle, HandleKey};
-use anabranch_api::{
-    AcknowledgeQueueRecords, ApiError, CountQueueRecords, CreateQueue, ErrorCode, IteratorStart, Kinesis, Numbering,
-    PutEntry, PutRecords, RegisterStreamConsumer, RequestContext, SubscribeToShard,
-};
 use anabranch_catalog::{BeginSplit, Command, CommitSplit, ReshardStep, UpdateStreamMode};
 use anabranch_cluster::MetadataNode;
 use anabranch_queue::Kind;
+use anabranch_service::{
+    AcknowledgeQueueRecords, ApiError, CountQueueRecords, CreateQueue, ErrorCode, IteratorStart, Kinesis, Numbering,
+    PutEntry, PutRecords, RegisterStreamConsumer, RequestContext, SubscribeToShard,
+};
 use anabranch_types::*;
 use bytes::Bytes;
 use std::sync::Arc;

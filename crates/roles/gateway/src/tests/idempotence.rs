@@ -2,8 +2,8 @@
 
 use super::world::{FakeStorage, World, context, named};
 use crate::GatewayOptions;
-use anabranch_api::{ApiError, ErrorCode, Kinesis, Numbering, PutEntry, PutRecords, RequestContext};
 use anabranch_catalog::{ReshardStep, SetDistribution, UpdateStreamMode};
+use anabranch_service::{ApiError, ErrorCode, Kinesis, Numbering, PutEntry, PutRecords, RequestContext};
 use anabranch_types::{
     HashKey, IDEMPOTENCE_WINDOW_MAX, PartitionKey, RecordDistribution, RequestId, ShardId, StreamMode, StreamUid,
     WriterId,

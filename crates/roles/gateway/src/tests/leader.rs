@@ -1,13 +1,13 @@
 //! A gateway with a fake metadata leader that runs every command. Its streams hold no records.
 
 use crate::{Gateway, GatewayOptions};
-use anabranch_api::{CreateStream, Kinesis, RequestContext};
 use anabranch_catalog::{
     ActivateStream, BeginDeleteStream, Bootstrap, Catalog, Command, CommandKind, CreateOnDemandStream,
     CreateStreamError, CreateStreamWithSettings, FinishDeleteStream, NodeAddresses, TokenSecret, kind_of,
 };
 use anabranch_cluster::{ClusterView, CreateStreamReply, MetadataNode, NodeError, Router, StorageNode, ViewWatch};
 use anabranch_runtime::Env;
+use anabranch_service::{CreateStream, Kinesis, RequestContext};
 use anabranch_types::*;
 use bytes::Bytes;
 use futures::future::{BoxFuture, ready};

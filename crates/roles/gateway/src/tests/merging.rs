@@ -2,8 +2,8 @@
 
 use super::world::{FakeStorage, World, context, named};
 use crate::GatewayOptions;
-use anabranch_api::{ErrorCode, Kinesis, Numbering, PutEntry, PutRecords, RequestContext};
 use anabranch_catalog::{ReshardStep, StreamMap};
+use anabranch_service::{ErrorCode, Kinesis, Numbering, PutEntry, PutRecords, RequestContext};
 use anabranch_types::{HashKey, PartitionKey, RequestId, ShardId, WriterId};
 use futures::future::join_all;
 use futures::join;

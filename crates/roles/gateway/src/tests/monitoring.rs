@@ -1,11 +1,11 @@
 //! Shard-level metrics exist only while they are enabled.
 
 use super::world::{ScriptedReads, World, context, named};
-use anabranch_api::{
+use anabranch_cluster::{NodeError, ReadReply, RecordOut};
+use anabranch_service::{
     DisableEnhancedMonitoring, EnableEnhancedMonitoring, ErrorCode, IteratorStart, Kinesis, PutEntry, PutRecord,
     RequestContext,
 };
-use anabranch_cluster::{NodeError, ReadReply, RecordOut};
 use anabranch_types::{PartitionKey, RequestId, ShardMetric, ShardMetrics, Timestamp};
 use bytes::Bytes;
 use std::time::Duration;

@@ -2,7 +2,7 @@
 
 use super::leader::{Harness, call, create_stream};
 use super::world::named;
-use anabranch_api::{
+use anabranch_service::{
     ApiError, CreateStream, DescribeStream, DescribeStreamSummary, ErrorCode, Kinesis, ListStreams, MergeShards,
     SplitShard, StreamDescriptionSummary, UpdateAccountSettings, UpdateShardCount, UpdateStreamMode,
     UpdateStreamWarmThroughput, WarmThroughput, messages,

@@ -1,7 +1,7 @@
 //! Parameters that may accompany a page token.
 
 use super::world::{World, context, named};
-use anabranch_api::{ApiError, Kinesis, ListShards, ListStreams, ShardFilter, ShardPage, messages};
+use anabranch_service::{ApiError, Kinesis, ListShards, ListStreams, ShardFilter, ShardPage, messages};
 use anabranch_types::{StreamArn, StreamName};
 
 async fn list_shards(world: &World, page: ShardPage) -> Result<(usize, Option<String>), ApiError> {

@@ -2,7 +2,7 @@
 
 use super::leader::{Harness, call};
 use super::world::named;
-use anabranch_api::*;
+use anabranch_service::*;
 use anabranch_types::{AccountId, ConsumerName, Tags};
 
 const STREAM: &str = "arn:aws:kinesis:eu-west-1:000000000000:stream/orders";

@@ -2,8 +2,8 @@
 
 use super::leader::call;
 use super::world::{START, World, named};
-use anabranch_api::{ErrorCode, Kinesis, MovingShard, Rebalance, RebalanceStream};
 use anabranch_catalog::{CreateGroup, UpdateStreamMode};
+use anabranch_service::{ErrorCode, Kinesis, MovingShard, Rebalance, RebalanceStream};
 use anabranch_types::{GroupId, NodeId, RequestId, ShardId, StreamMode};
 
 fn orders() -> RebalanceStream {

@@ -2,7 +2,7 @@
 
 use super::leader::{Harness, call};
 use super::world::{World, context, named};
-use anabranch_api::{
+use anabranch_service::{
     ApiError, DescribeStreamSummary, ErrorCode, Kinesis, PutEntry, PutRecord, PutRecords, RequestContext,
     UpdateMaxRecordSize,
 };

@@ -2,12 +2,12 @@
 
 use super::world::{FakeStorage, ScriptedReads, World, context, named};
 use crate::GatewayOptions;
-use anabranch_api::{
+use anabranch_catalog::ReshardStep;
+use anabranch_cluster::ReadReply;
+use anabranch_service::{
     ApiError, ErrorCode, GetRecords, GetRecordsOutput, GetShardIterator, IteratorStart, Kinesis, PutEntry, PutRecords,
     PutRecordsOutput, PutResult, ShardIterator,
 };
-use anabranch_catalog::ReshardStep;
-use anabranch_cluster::ReadReply;
 use anabranch_types::{HashKey, PartitionKey, RequestId, ShardId, StreamUid};
 use bytes::Bytes;
 use futures::TryStreamExt;

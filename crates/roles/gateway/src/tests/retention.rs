@@ -1,11 +1,11 @@
 //! Changing the retention period.
 
 use super::world::{World, context, named};
-use anabranch_api::{
+use anabranch_catalog::{BeginReshard, FinishRetention, ReshardStep};
+use anabranch_service::{
     ApiError, DecreaseStreamRetentionPeriod, DescribeStream, DescribeStreamSummary, ErrorCode,
     IncreaseStreamRetentionPeriod, Kinesis, StreamSelector, StreamStatus,
 };
-use anabranch_catalog::{BeginReshard, FinishRetention, ReshardStep};
 use anabranch_types::{AccountId, RequestId, ShardId, StreamArn};
 use std::time::Duration;
 
@@ -16,13 +16,13 @@ async fn increase(world: &World, stream: StreamSelector, hours: i64) -> Result<(
 }
 
 async fn increase_by(world: &World, call: u128, stream: StreamSelector, hours: i64) -> Result<(), ApiError> {
-    let context = anabranch_api::RequestContext { request_id: RequestId(call), ..context() };
+    let context = anabranch_service::RequestContext { request_id: RequestId(call), ..context() };
     let request = IncreaseStreamRetentionPeriod { stream, hours };
     world.gateway.increase_stream_retention_period(&context, request).await
 }
 
 async fn decrease_by(world: &World, call: u128, stream: StreamSelector, hours: i64) -> Result<(), ApiError> {
-    let context = anabranch_api::RequestContext { request_id: RequestId(call), ..context() };
+    let context = anabranch_service::RequestContext { request_id: RequestId(call), ..context() };
     let request = DecreaseStreamRetentionPeriod { stream, hours };
     world.gateway.decrease_stream_retention_period(&context, request).await
 }

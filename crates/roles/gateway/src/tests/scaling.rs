@@ -2,8 +2,8 @@
 
 use super::leader::{Harness, call};
 use super::world::{START, named};
-use anabranch_api::{ApiError, ErrorCode, Kinesis, UpdateShardCount};
 use anabranch_catalog::{ActivateStream, CreateStream, ScalingRules};
+use anabranch_service::{ApiError, ErrorCode, Kinesis, UpdateShardCount};
 use anabranch_types::{AccountId, RequestId, StreamName};
 use std::num::NonZeroU32;
 

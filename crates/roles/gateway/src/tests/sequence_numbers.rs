@@ -1,7 +1,7 @@
 //! Sequence numbers in requests.
 
 use super::world::{ScriptedReads, World, context, named};
-use anabranch_api::{ErrorCode, IteratorStart, Kinesis, PutEntry, PutRecord};
+use anabranch_service::{ErrorCode, IteratorStart, Kinesis, PutEntry, PutRecord};
 use anabranch_types::{Counter, PartitionKey, SequenceNumber, ShardEpoch, ShardId};
 use bytes::Bytes;
 use std::time::Duration;

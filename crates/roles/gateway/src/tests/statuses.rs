@@ -1,7 +1,7 @@
 //! Responses in each stream status, from creation to deletion.
 
 use super::world::{World, context, named};
-use anabranch_api::{
+use anabranch_service::{
     ErrorCode, GetShardIterator, IteratorStart, Kinesis, MergeShards, PutEntry, PutRecord, PutRecords, SplitShard,
     messages,
 };

@@ -1,12 +1,12 @@
 //! Subscriptions over scripted storage.
 
 use super::world::{ScriptedReads, World, context};
-use anabranch_api::{
+use anabranch_catalog::{BeginReshard, CommitReshard, Ending, ReshardStep, SealParents};
+use anabranch_cluster::{NodeError, ReadReply, ReadRequest, RecordOut};
+use anabranch_service::{
     ApiError, ErrorCode, IteratorStart, Kinesis, RegisterStreamConsumer, RequestContext, SubscribeToShard,
     Subscription, messages,
 };
-use anabranch_catalog::{BeginReshard, CommitReshard, Ending, ReshardStep, SealParents};
-use anabranch_cluster::{NodeError, ReadReply, ReadRequest, RecordOut};
 use anabranch_types::*;
 use bytes::Bytes;
 use std::sync::Arc;
@@ -218,8 +218,9 @@ async fn deregistering_a_consumer_ends_its_subscription_at_once() {
     let before = subscribed.elapsed();
     let gone = async {
         subscribed.world.pass(Duration::from_secs(1)).await;
-        let consumer = anabranch_api::ConsumerSelector { arn: Some(subscribed.arn.clone()), stream: None, name: None };
-        let request = anabranch_api::DeregisterStreamConsumer { consumer };
+        let consumer =
+            anabranch_service::ConsumerSelector { arn: Some(subscribed.arn.clone()), stream: None, name: None };
+        let request = anabranch_service::DeregisterStreamConsumer { consumer };
         subscribed.world.gateway.deregister_stream_consumer(&call(2), request).await.expect("registered");
     };
     let (event, ()) = futures::future::join(subscription.next_event(), gone).await;

@@ -2,12 +2,12 @@
 
 use super::leader::{Harness, call, create_stream};
 use super::world::named;
-use anabranch_api::{
+use anabranch_cluster::NodeError;
+use anabranch_service::{
     AccountLimits, AddTagsToStream, ApiError, ConsumerSelector, CreateStream, DeregisterStreamConsumer, ErrorCode,
     Kinesis, ListTagsForResource, ListTagsForStream, RegisterStreamConsumer, RemoveTagsFromStream, ResourceArn,
     StreamSelector, TagResource, UntagResource, messages,
 };
-use anabranch_cluster::NodeError;
 use anabranch_types::{AccountId, ConsumerArn, ConsumerName, StreamArn, StreamName, TagKey, TagValue, Tags};
 use std::collections::BTreeSet;
 
@@ -319,7 +319,7 @@ async fn limits_count_the_open_shards_of_the_account() {
     harness.create("parcels").await;
     assert_eq!(limits().await, AccountLimits { open_shards: 2, ..none });
     let other = AccountId::parse("000000000042").expect("twelve digits");
-    let of_other = anabranch_api::RequestContext { account: other, ..call(0) };
+    let of_other = anabranch_service::RequestContext { account: other, ..call(0) };
     assert_eq!(harness.gateway.describe_limits(&of_other).await, Ok(none));
     harness.leader.delete("orders", true);
     assert_eq!(limits().await, AccountLimits { open_shards: 1, ..none });

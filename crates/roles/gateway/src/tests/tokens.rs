@@ -1,7 +1,7 @@
 //! The expiry of iterators and page tokens (D17).
 
 use super::world::{World, context, named};
-use anabranch_api::{
+use anabranch_service::{
     ErrorCode, IteratorStart, Kinesis, ListShards, ListStreams, ShardFilter, ShardIterator, ShardPage,
 };
 use std::time::Duration;

@@ -1,10 +1,6 @@
 //! A gateway with a catalog that the test drives, and fake storage.
 
 use crate::{Gateway, GatewayOptions};
-use anabranch_api::{
-    ErrorCode, GetRecords, GetShardIterator, IteratorStart, Kinesis, Principal, RequestContext, ShardIterator,
-    StreamSelector,
-};
 use anabranch_catalog::{
     ActivateStream, BeginDeleteStream, BeginReshard, Bootstrap, Catalog, Command, CommitReshard, CreateStream, Ending,
     FEATURE_LEVEL, NodeAddresses, ReshardStep, RotateTokenKey, SealParents, StreamMap, TokenSecret,
@@ -17,6 +13,10 @@ use anabranch_cluster::{
 use anabranch_limiter::Bucket;
 use anabranch_queue::{Call, Counts, QueueKey, Settled, decode, encode};
 use anabranch_runtime::Env;
+use anabranch_service::{
+    ErrorCode, GetRecords, GetShardIterator, IteratorStart, Kinesis, Principal, RequestContext, ShardIterator,
+    StreamSelector,
+};
 use anabranch_types::Monotonic;
 use anabranch_types::*;
 use bytes::Bytes;
@@ -46,7 +46,7 @@ pub fn context() -> RequestContext {
         account: AccountId::DEFAULT,
         region: Region::parse("eu-west-1").expect("a region"),
         deadline: Monotonic::MAX,
-        numbering: anabranch_api::Numbering::None,
+        numbering: anabranch_service::Numbering::None,
         spans: std::collections::BTreeMap::new(),
         stream_uid: None,
         outflow: None,
@@ -168,7 +168,7 @@ impl World {
     }
 
     /// Follows the stream's first shard from its start.
-    pub async fn follow(&self, name: &str) -> anabranch_api::FollowPages {
+    pub async fn follow(&self, name: &str) -> anabranch_service::FollowPages {
         let iterator = self.iterator(name, IteratorStart::TrimHorizon).await.expect("an active stream");
         self.gateway.follow(&context(), iterator).await.expect("a good iterator")
     }

@@ -11,9 +11,9 @@
 //! 4 at latest, 5 at timestamp, 6 from timestamp.
 
 use super::cipher::{self, InvalidToken, Purpose, TokenError};
-use anabranch_api::{ApiError, messages};
 use anabranch_catalog::{ShardFilter, TokenKey, TokenKeys};
 use anabranch_runtime::Random;
+use anabranch_service::{ApiError, messages};
 use anabranch_types::{AttachmentId, AttachmentKind, ConsumerName, ShardId, StreamName, StreamUid, Timestamp, limits};
 use bytes::{Buf, BufMut};
 

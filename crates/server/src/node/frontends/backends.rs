@@ -1,9 +1,9 @@
 //! The gateway, as each API frontend sees it.
 
-use anabranch_api::{IdentityService, Kinesis, MetricService, TableService};
 use anabranch_console::{ConsoleBackend, HealthSource};
 use anabranch_gateway::AuthorizedGateway;
 use anabranch_http::Backend;
+use anabranch_service::{IdentityService, Kinesis, MetricService, TableService};
 use std::sync::Arc;
 
 #[derive(Default)]

@@ -13,7 +13,7 @@ const PAGE: &str = "docs/reference/compatibility.md";
 const TABLE: &str = "| operation |";
 const HEAD: &str = "| operation | JSON | CBOR | gRPC | called by | proof | notes |\n|---|---|---|---|---|---|---|\n";
 /// The table that defines the operations.
-const OPERATIONS: &str = "crates/engine/api/src/operations.rs";
+const OPERATIONS: &str = "crates/engine/service/src/operations.rs";
 
 /// An AWS client: the folders with its tests, and the syntax of its calls.
 struct Client {

@@ -1,14 +1,14 @@
 //! CloudWatch and STS requests in every protocol, served from a real store.
 
 use crate::input::Input;
-use anabranch_api::{
-    ApiError, AssumeError, AssumeRole, ErrorCode, Grant, IdentityService, MetricService, Principal, RequestContext,
-    RoleService,
-};
 use anabranch_cloudwatch_api::{CloudWatchService, StsService};
 use anabranch_http::{Backend, Call, Service};
 use anabranch_metric_store::{Datum, MetricStore, Minute, Query, Reply, decode, encode};
 use anabranch_runtime::{Env, MemoryBudget};
+use anabranch_service::{
+    ApiError, AssumeError, AssumeRole, ErrorCode, Grant, IdentityService, MetricService, Principal, RequestContext,
+    RoleService,
+};
 use anabranch_types::{AccountId, Monotonic, Region, RequestId, Timestamp};
 use bytes::Bytes;
 use futures::future::{BoxFuture, ready};
@@ -74,7 +74,7 @@ pub fn requests(bytes: &[u8]) {
         account: AccountId::DEFAULT,
         region: Region::parse("us-east-1").expect("the region is valid"),
         deadline: Monotonic::MAX,
-        numbering: anabranch_api::Numbering::None,
+        numbering: anabranch_service::Numbering::None,
         spans: std::collections::BTreeMap::new(),
         stream_uid: None,
         outflow: None,

@@ -5,7 +5,7 @@ use crate::kinesis::consumers::consumer_name;
 use crate::kinesis::input::{kms_key, stream_arn};
 use crate::kinesis::tags;
 use crate::model::{self, Fields};
-use anabranch_api::{
+use anabranch_service::{
     ApiError, CreateChannel, StreamSelector, UpdateChannel, attachment_arn, default_channel_settings, messages,
 };
 use anabranch_types::{

@@ -4,7 +4,7 @@ use super::channel_input::{arn, read_create, read_update};
 use super::members::Members;
 use crate::kinesis::Call;
 use crate::model::Fields;
-use anabranch_api::{ApiError, Channel, DeleteChannel, DescribeChannel};
+use anabranch_service::{ApiError, Channel, DeleteChannel, DescribeChannel};
 use anabranch_types::{ChannelCompression, RecordFormat, S3Bucket};
 use bytes::Bytes;
 use serde_json::json;

@@ -5,7 +5,7 @@ use crate::kinesis::Call;
 use crate::kinesis::consumers::required_stream;
 use crate::kinesis::input::count;
 use crate::model::Fields;
-use anabranch_api::{ApiError, AttachmentPage, ListAttachments, StreamFilter};
+use anabranch_service::{ApiError, AttachmentPage, ListAttachments, StreamFilter};
 use anabranch_types::AttachmentKind;
 use bytes::Bytes;
 

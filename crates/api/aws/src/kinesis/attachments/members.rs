@@ -2,7 +2,7 @@
 //! cannot share. A JSON value alone cannot hold a timestamp for CBOR.
 
 use crate::kinesis::output;
-use anabranch_api::Attached;
+use anabranch_service::Attached;
 use anabranch_types::{AttachmentKind, Timestamp};
 use serde::Serialize;
 use serde_json::Value;

@@ -6,7 +6,7 @@ use crate::kinesis::consumers::consumer_name;
 use crate::kinesis::input::stream_arn;
 use crate::kinesis::{Call, tags};
 use crate::model::Fields;
-use anabranch_api::{
+use anabranch_service::{
     ApiError, CreateQueue, DeleteQueue, DescribeQueue, ErrorCode, Queue, QueueAttributes, StreamSelector, UpdateQueue,
     attachment_arn,
 };

@@ -4,7 +4,7 @@ use super::{BadInput, CONSUMER, Fault, STREAM, good_input, in_every_encoding};
 use crate::kinesis::Operation::{self, *};
 use crate::kinesis::unsupported;
 use crate::model::{Kind, MODEL};
-use anabranch_api::ErrorCode;
+use anabranch_service::ErrorCode;
 use serde_json::{Value, json};
 
 /// A change to a valid request, and the complete expected message.

@@ -5,7 +5,7 @@ use crate::cbor;
 use crate::encoding::Encoding;
 use crate::kinesis::output;
 use crate::kinesis::shard::WireChild;
-use anabranch_api::{GetRecordsOutput, Record, SubscribeToShardEvent};
+use anabranch_service::{GetRecordsOutput, Record, SubscribeToShardEvent};
 use anabranch_types::{SequenceNumber, Timestamp};
 use bytes::Bytes;
 use serde::{Serialize, Serializer};

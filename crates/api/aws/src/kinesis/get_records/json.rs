@@ -5,7 +5,7 @@
 use super::encoded_bytes;
 use crate::encoding::Encoding;
 use crate::kinesis::shard::WireChild;
-use anabranch_api::{ChildShard, GetRecordsOutput, Record, SubscribeToShardEvent, TrimGap};
+use anabranch_service::{ChildShard, GetRecordsOutput, Record, SubscribeToShardEvent, TrimGap};
 use serde::Serialize;
 use std::io::Write;
 
@@ -93,7 +93,7 @@ fn append_json<T: Serialize + ?Sized>(value: &T, response: &mut Vec<u8>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use anabranch_api::ShardIterator;
+    use anabranch_service::ShardIterator;
     use anabranch_types::{Counter, SequenceNumber, ShardEpoch, ShardId, Timestamp};
     use bytes::Bytes;
 

@@ -4,7 +4,7 @@ use crate::kinesis::Call;
 use crate::kinesis::input::{distribution, max_record_kib, stream_mode, stream_name, warm_throughput};
 use crate::kinesis::tags;
 use crate::model::{self, Fields};
-use anabranch_api::{ApiError, CreateStream, ErrorCode};
+use anabranch_service::{ApiError, CreateStream, ErrorCode};
 use anabranch_types::StreamMode;
 use bytes::Bytes;
 use std::num::NonZeroU32;

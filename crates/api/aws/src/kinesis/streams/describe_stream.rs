@@ -7,7 +7,7 @@ use crate::kinesis::monitoring::EnhancedMetrics;
 use crate::kinesis::output::{self, StreamModeDetails};
 use crate::kinesis::shard::WireShard;
 use crate::model::Fields;
-use anabranch_api::{ApiError, DescribeStream, RequestContext, StreamDescription};
+use anabranch_service::{ApiError, DescribeStream, RequestContext, StreamDescription};
 use anabranch_types::{KmsKeyId, StreamArn, StreamName, Timestamp};
 use bytes::Bytes;
 use serde::Serialize;

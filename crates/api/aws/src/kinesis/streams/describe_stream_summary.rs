@@ -7,7 +7,7 @@ use crate::kinesis::input::stream;
 use crate::kinesis::monitoring::EnhancedMetrics;
 use crate::kinesis::output::{self, StreamModeDetails, WireWarmThroughput};
 use crate::model::Fields;
-use anabranch_api::{ApiError, DescribeStreamSummary, StreamDescriptionSummary};
+use anabranch_service::{ApiError, DescribeStreamSummary, StreamDescriptionSummary};
 use anabranch_types::{KmsKeyId, StreamArn, StreamMode, StreamName, Timestamp};
 use bytes::Bytes;
 use serde::Serialize;

@@ -6,7 +6,7 @@ use crate::kinesis::input::{optional_stream, page_size, shard_of, stream_arn, st
 use crate::kinesis::output;
 use crate::kinesis::shard::WireShard;
 use crate::model::Fields;
-use anabranch_api::{
+use anabranch_service::{
     ApiError, ErrorCode, ListShards, ListShardsOutput, RequestContext, ShardFilter, ShardPage, StreamSelector, messages,
 };
 use anabranch_types::{AccountId, limits};

@@ -5,7 +5,7 @@ use crate::kinesis::Call;
 use crate::kinesis::input::{page_size, stream_name};
 use crate::kinesis::output::{self, StreamModeDetails};
 use crate::model::Fields;
-use anabranch_api::{ApiError, ListStreams, ListStreamsOutput, StreamSummary};
+use anabranch_service::{ApiError, ListStreams, ListStreamsOutput, StreamSummary};
 use anabranch_types::{StreamArn, StreamName, Timestamp, limits};
 use bytes::Bytes;
 use serde::Serialize;

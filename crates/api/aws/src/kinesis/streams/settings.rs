@@ -4,7 +4,7 @@ use crate::kinesis::Call;
 use crate::kinesis::input::{distribution, hours, max_record_kib, stream, stream_arn, stream_mode, warm_throughput};
 use crate::kinesis::output::{self, WireWarmThroughput};
 use crate::model::Fields;
-use anabranch_api::{
+use anabranch_service::{
     ApiError, DecreaseStreamRetentionPeriod, IncreaseStreamRetentionPeriod, StreamSelector, UpdateMaxRecordSize,
     UpdateStreamMode, UpdateStreamRecordDistributionStrategy, UpdateStreamWarmThroughput, messages,
 };

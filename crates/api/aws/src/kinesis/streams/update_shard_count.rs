@@ -5,7 +5,7 @@ use crate::kinesis::Call;
 use crate::kinesis::input::stream;
 use crate::kinesis::output;
 use crate::model::Fields;
-use anabranch_api::{ApiError, UpdateShardCount, UpdateShardCountOutput};
+use anabranch_service::{ApiError, UpdateShardCount, UpdateShardCountOutput};
 use anabranch_types::{StreamArn, StreamName};
 use bytes::Bytes;
 use serde::Serialize;

@@ -2,7 +2,7 @@
 
 use super::recorder::{received, recorder, response, serve};
 use crate::kinesis::Operation::*;
-use anabranch_api::messages;
+use anabranch_service::messages;
 use serde_json::json;
 
 #[tokio::test]

@@ -4,7 +4,7 @@ use super::recorder::context;
 use crate::encoding::{Encoded, Encoding};
 use crate::kinesis::bad_inputs::encoded;
 use crate::kinesis::{Operation, put_record, put_records};
-use anabranch_api::ApiError;
+use anabranch_service::ApiError;
 use bytes::Bytes;
 use proptest::prelude::*;
 use serde_json::Value;

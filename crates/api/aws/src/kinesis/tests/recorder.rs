@@ -3,8 +3,8 @@
 use crate::encoding::{Encoded, Encoding};
 use crate::kinesis::bad_inputs::{as_json, encoded};
 use crate::kinesis::{Operation, Output, dispatch};
-use anabranch_api::testing::{Events, FakeKinesis};
-use anabranch_api::*;
+use anabranch_service::testing::{Events, FakeKinesis};
+use anabranch_service::*;
 use anabranch_types::{
     AccountId, ConsumerArn, Counter, HashKeyRange, KmsKeyId, Monotonic, Region, RequestId, SequenceNumber, ShardEpoch,
     ShardId, ShardMetric, ShardMetrics, StreamArn, StreamMode, TagKey, TagValue, Tags, Timestamp,
@@ -33,7 +33,7 @@ pub fn context() -> RequestContext {
         account: AccountId::parse("000000000042").expect("12 digits"),
         region: Region::parse("eu-west-1").expect("a region"),
         deadline: Monotonic::from_secs(1),
-        numbering: anabranch_api::Numbering::None,
+        numbering: anabranch_service::Numbering::None,
         spans: std::collections::BTreeMap::new(),
         stream_uid: None,
         outflow: None,

@@ -3,7 +3,7 @@
 use super::recorder::{recorder, serve, serve_encoded};
 use crate::kinesis::Operation::{self, *};
 use crate::kinesis::bad_inputs::{bad_inputs, good_input};
-use anabranch_api::{ApiError, ErrorCode};
+use anabranch_service::{ApiError, ErrorCode};
 
 fn beginning(body: &[u8]) -> String {
     String::from_utf8_lossy(&body[..body.len().min(300)]).into_owned()

@@ -22,7 +22,7 @@ async fn create_stream_passes_name_and_count() {
     let request = |count| {
         let name = StreamName::new("orders").expect("a name");
         let count = NonZeroU32::new(count).expect("not 0");
-        format!("{:?}", anabranch_api::CreateStream::provisioned(name, count))
+        format!("{:?}", anabranch_service::CreateStream::provisioned(name, count))
     };
     assert_eq!(received(CreateStream, r#"{"StreamName":"orders","ShardCount":7.9}"#).await, request(7));
     assert_eq!(received(CreateStream, r#"{"StreamName":"orders","ShardCount":2147483647}"#).await, request(2147483647));

@@ -2,7 +2,7 @@
 
 use super::recorder::{ARN, recorder, serve};
 use crate::kinesis::Operation::{self, *};
-use anabranch_api::{ApiError, ErrorCode};
+use anabranch_service::{ApiError, ErrorCode};
 use serde_json::json;
 
 async fn received(operation: Operation, body: serde_json::Value) -> String {

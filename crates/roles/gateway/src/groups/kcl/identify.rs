@@ -1,8 +1,8 @@
 //! Finds the stream of an application that has only one, and so does not store its name.
 
 use super::{Caller, LeaseTable, existing_stream, read_table, stream_of};
-use anabranch_api::{ApiError, Browse, BrowseStart, ErrorCode, IteratorStart};
 use anabranch_catalog::StreamMap;
+use anabranch_service::{ApiError, Browse, BrowseStart, ErrorCode, IteratorStart};
 use anabranch_table::kcl::Lease;
 use anabranch_types::{SequenceNumber, StreamName};
 use std::cmp::Reverse;

@@ -5,8 +5,8 @@
 
 use super::Caller;
 use crate::records::get_shard_iterator::first_counter;
-use anabranch_api::{ApiError, Browse, BrowseStart, Checkpoint, GroupStart, IteratorStart, Record, messages};
 use anabranch_catalog::{Shard, StreamMap};
+use anabranch_service::{ApiError, Browse, BrowseStart, Checkpoint, GroupStart, IteratorStart, Record, messages};
 use anabranch_types::limits::GET_RECORDS_COUNT_MAX;
 use anabranch_types::{Counter, SequenceNumber, Timestamp};
 use std::time::Duration;

@@ -3,12 +3,12 @@
 use super::rewritten::rewritten;
 use crate::input::Input;
 use crate::service::{ApiCall, ApiOutput, Service, context};
-use anabranch_api::{
+use anabranch_aws_api::kinesis::{Operation, Output, dispatch};
+use anabranch_aws_api::{Encoded, Encoding};
+use anabranch_service::{
     AddTagsToStream, ApiError, DisableEnhancedMonitoring, EnableEnhancedMonitoring, ErrorCode, RemoveTagsFromStream,
     ShardPage, TagResource, UntagResource,
 };
-use anabranch_aws_api::kinesis::{Operation, Output, dispatch};
-use anabranch_aws_api::{Encoded, Encoding};
 use anabranch_types::limits;
 use bytes::Bytes;
 use futures::FutureExt;
@@ -116,7 +116,7 @@ fn within_limits(call: &ApiCall) {
         ApiCall::Shards(request) => {
             count(request.max_results);
             if let ShardPage::First { after, filter, .. } = &request.page {
-                let is_default = *filter == anabranch_api::ShardFilter::FromTrimHorizon;
+                let is_default = *filter == anabranch_service::ShardFilter::FromTrimHorizon;
                 assert!(after.is_none() || is_default, "{request:?}");
             }
         }

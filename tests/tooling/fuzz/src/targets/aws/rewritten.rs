@@ -1,7 +1,7 @@
 //! Encodes a decoded request as JSON again.
 
 use crate::service::ApiCall;
-use anabranch_api::{
+use anabranch_service::{
     ConsumerPage, ConsumerSelector, DisableEnhancedMonitoring, EnableEnhancedMonitoring, GetShardIterator,
     IteratorStart, ListShards, ListStreamConsumers, PutEntry, ResourceArn, ShardFilter, ShardPage,
     StartStreamEncryption, StopStreamEncryption, StreamSelector,

@@ -3,7 +3,7 @@
 use super::world::{DATA_KEY, STREAM, World, of_default_account, stream_name};
 use crate::input::Input;
 use crate::time;
-use anabranch_api::{ErrorCode, GetShardIterator, IteratorStart, Kinesis, StreamSelector};
+use anabranch_service::{ErrorCode, GetShardIterator, IteratorStart, Kinesis, StreamSelector};
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use aws_lc_rs::hkdf::{HKDF_SHA256, Salt};
 

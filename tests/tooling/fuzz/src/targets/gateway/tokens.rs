@@ -3,7 +3,7 @@
 use super::world::{NOW, STREAM, TOKEN_SECRET, World, of_default_account};
 use crate::input::Input;
 use crate::time;
-use anabranch_api::{ApiError, ErrorCode, Kinesis, ListShards, ListStreams, ShardPage};
+use anabranch_service::{ApiError, ErrorCode, Kinesis, ListShards, ListStreams, ShardPage};
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 
 /// The purpose of a token, which is authenticated.

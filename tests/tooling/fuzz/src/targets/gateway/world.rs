@@ -2,7 +2,6 @@
 
 use crate::nodes::{NodeCall, Nodes};
 use crate::service::context;
-use anabranch_api::{ApiError, GetRecords, GetRecordsOutput, Kinesis, RequestContext, ShardIterator};
 use anabranch_catalog::{
     ActivateStream, Bootstrap, Catalog, Command, CreateStream, FEATURE_LEVEL, NodeAddresses, StartStreamEncryption,
     TokenSecret,
@@ -11,6 +10,7 @@ use anabranch_cluster::{ClusterView, Router, StorageNode, ViewWatch};
 use anabranch_gateway::{Gateway, GatewayOptions};
 use anabranch_kms::{DataKey, Kms, KmsError};
 use anabranch_runtime::Env;
+use anabranch_service::{ApiError, GetRecords, GetRecordsOutput, Kinesis, RequestContext, ShardIterator};
 use anabranch_types::{
     AccountId, ClusterId, Incarnation, KmsKeyId, NodeId, RequestId, StreamName, StreamUid, Timestamp, WrappedKey,
 };

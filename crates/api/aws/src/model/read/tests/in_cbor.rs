@@ -4,7 +4,7 @@ use super::NUMBER;
 use crate::encoding::{Encoded, Encoding};
 use crate::kinesis::Operation::{self, *};
 use crate::model::{Document, Fields, MODEL, read};
-use anabranch_api::{ApiError, ErrorCode};
+use anabranch_service::{ApiError, ErrorCode};
 use anabranch_types::Timestamp;
 use bytes::Bytes;
 
