@@ -12,6 +12,7 @@ mod process;
 mod progress;
 mod protocol;
 mod shard;
+pub mod worker;
 
 pub use config::{Config, ConfigError};
 pub use daemon::{Daemon, DaemonError};

@@ -2,7 +2,7 @@
 
 use crate::config::ProcessorConfig;
 use crate::protocol::{Action, Message};
-use anabranch_worker::{ProcessGroup, SHELL};
+use crate::worker::{ProcessGroup, SHELL};
 use std::io::{self, Write};
 use std::process::{ExitStatus, Stdio};
 use std::sync::Arc;

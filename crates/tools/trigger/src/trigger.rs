@@ -8,7 +8,7 @@ use crate::handler::Handler;
 use crate::{Config, metrics, shard};
 use anabranch_client::proto::{ProduceOpen, ProduceRequest, produce_request::Step};
 use anabranch_client::{Client, Consumer, ConsumerConfig, Error, stream_ref};
-use anabranch_worker::{WorkerError, process_leases};
+use anabranch_multilang::worker::{WorkerError, process_leases};
 use futures::future::LocalBoxFuture;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;

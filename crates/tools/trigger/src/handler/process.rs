@@ -5,7 +5,7 @@ use super::runtime_api::{self, Call, Poll};
 use super::{InvokeError, request_id};
 use crate::event::Names;
 use crate::metrics;
-use anabranch_worker::{ProcessGroup, SHELL};
+use anabranch_multilang::worker::{ProcessGroup, SHELL};
 use bytes::Bytes;
 use std::io;
 use std::net::Ipv4Addr;

@@ -1,6 +1,6 @@
 //! Process groups, with real processes.
 
-use anabranch_worker::{ProcessGroup, SHELL};
+use anabranch_multilang::worker::{ProcessGroup, SHELL};
 use std::os::unix::process::ExitStatusExt;
 use std::process::Stdio;
 use std::time::Duration;

@@ -1,5 +1,5 @@
 //! The parts of a consumer group worker that runs a user's program: one task per lease, and processes that cannot
-//! outlive the worker.
+//! outlive the worker. `anabranch trigger` uses them too.
 
 mod leases;
 mod process_group;
