@@ -4,11 +4,11 @@
 use crate::client::{RESPONSE_TIMEOUT, World, context, stream};
 use crate::cluster::Cluster;
 use crate::tier_store::{Contents, STORE};
-use anabranch_runtime::{Env, Holder, OnFailure};
+use anabranch_runtime::{Env, OnFailure};
 use anabranch_s3::{StoreError, TierRequest, TierStore};
 use anabranch_service::{Kinesis, UpdateLocalRetention};
 use anabranch_storage::{StorageOptions, Tier, TierObjects, TierOptions};
-use anabranch_types::{ClusterId, Counter, GroupId, RequestId};
+use anabranch_types::{ClusterId, Counter, GroupId, Holder, RequestId};
 use bytes::Bytes;
 use rand::RngExt;
 use std::ops::Range;

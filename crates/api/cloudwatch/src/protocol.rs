@@ -7,7 +7,7 @@ mod query;
 use crate::fault::Fault;
 use crate::value::Value;
 use anabranch_http::{Call, Reply, is_gzip};
-use anabranch_runtime::Charge;
+use anabranch_memory::Charge;
 use anabranch_service::{ApiError, ErrorCode};
 use anabranch_types::RequestId;
 use http::header::CONTENT_ENCODING;

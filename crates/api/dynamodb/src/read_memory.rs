@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-use anabranch_runtime::{BudgetExhausted, Charge, MemoryBudget};
+use anabranch_memory::{BudgetExhausted, Charge, MemoryBudget};
 use anabranch_table::Query;
 use anabranch_table::limits::MAX_OPERATION_BYTES;
 use parking_lot::Mutex;

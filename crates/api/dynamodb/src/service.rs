@@ -1,7 +1,8 @@
 //! Connects the operations to the HTTP server and to the replicated tables.
 
 use anabranch_http::{Backend, Call, OperationInfo, Rejection, Reply, ReplyFuture, Service};
-use anabranch_runtime::{BudgetExhausted, blocking};
+use anabranch_memory::BudgetExhausted;
+use anabranch_runtime::blocking;
 use anabranch_service::{ApiError, ErrorCode, TableService};
 use anabranch_table::{Command, Response};
 use anabranch_types::RequestId;

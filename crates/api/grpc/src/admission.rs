@@ -2,7 +2,8 @@
 
 use crate::charged_body::{CallMemory, cost, no_memory};
 use crate::framing::PREFIX_BYTES;
-use anabranch_runtime::{SLOW_AFTER, UNADMITTED_BYTES_MAX};
+use anabranch_memory::UNADMITTED_BYTES_MAX;
+use anabranch_runtime::SLOW_AFTER;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use std::sync::Arc;

@@ -6,10 +6,8 @@
 //! Bytes that wait for the client can be evicted: an incomplete message or an unread response. Records that Produce
 //! has accepted are being written, and cannot.
 
-use anabranch_runtime::{
-    BudgetExhausted, Charge, ClientWait, Grant, Holder, MemoryBudget, UNCHARGED_BYTES_MAX, charge_ahead,
-};
-use anabranch_types::StreamName;
+use anabranch_memory::{BudgetExhausted, Charge, ClientWait, Grant, MemoryBudget, UNCHARGED_BYTES_MAX, charge_ahead};
+use anabranch_types::{Holder, StreamName};
 use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming};
 use parking_lot::Mutex;

@@ -1,7 +1,7 @@
 //! Splits a request body into its length-prefixed messages. Source: gRPC over HTTP/2, Length-Prefixed-Message.
 
 use crate::charged_body::COST_PER_BYTE;
-use anabranch_runtime::{MemoryBudget, ReceiveBuffer};
+use anabranch_memory::{MemoryBudget, ReceiveBuffer};
 use bytes::{Buf, Bytes};
 use tonic::Status;
 

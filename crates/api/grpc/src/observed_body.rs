@@ -2,7 +2,8 @@
 
 use crate::charged_body::{CallMemory, no_memory};
 use crate::metrics;
-use anabranch_runtime::{BudgetExhausted, Charge, Clock};
+use anabranch_memory::{BudgetExhausted, Charge};
+use anabranch_runtime::Clock;
 use anabranch_telemetry::GaugeGuard;
 use anabranch_telemetry::record_response;
 use anabranch_types::Monotonic;

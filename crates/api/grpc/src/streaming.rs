@@ -4,9 +4,11 @@
 
 use crate::call::Call;
 use crate::errors::CallError;
-use anabranch_runtime::{Grant, Holder, OnFailure, Pool, PoolUnit, Pools, Share};
+use anabranch_memory::{Grant, Pool, Share};
+use anabranch_runtime::{OnFailure, PoolUnit, Pools};
 use anabranch_service::expired_token;
 use anabranch_telemetry::{keep_if_traced, trace_only_first_reads};
+use anabranch_types::Holder;
 use futures::stream::{self, BoxStream, Stream, StreamExt, TryStreamExt};
 use std::future::Future;
 use std::pin::pin;

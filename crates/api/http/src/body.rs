@@ -6,9 +6,9 @@
 use crate::connection::ConnectionState;
 use crate::options::{HttpLimits, HttpTimeouts};
 use crate::sigv4::BodyHash;
-use anabranch_runtime::{
-    Charge, ClientWait, Holder, MemoryBudget, ReceiveBuffer, SLOW_AFTER, UNADMITTED_BYTES_MAX, charge_ahead,
-};
+use anabranch_memory::{Charge, ClientWait, MemoryBudget, ReceiveBuffer, UNADMITTED_BYTES_MAX, charge_ahead};
+use anabranch_runtime::SLOW_AFTER;
+use anabranch_types::Holder;
 use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
 use http::Version;

@@ -13,7 +13,7 @@ use crate::missing_service::is_for_s3;
 use crate::response::{NO_MEMORY, ResponseBody, buffered, full_body};
 use crate::server::{HttpServer, reads_own_path};
 use crate::unauthenticated::is_charged;
-use anabranch_runtime::BudgetExhausted;
+use anabranch_memory::BudgetExhausted;
 use bytes::Bytes;
 use http::request::Parts;
 use http::{Method, Response, StatusCode};
@@ -120,7 +120,7 @@ impl HttpServer {
         connection: &ConnectionState,
     ) -> Response<ResponseBody> {
         let response = endpoint.await;
-        let is_small = response.body.len() <= anabranch_runtime::UNCHARGED_BYTES_MAX;
+        let is_small = response.body.len() <= anabranch_memory::UNCHARGED_BYTES_MAX;
         if is_small && !is_charged(head, connection) {
             return response.into_http();
         }

@@ -1,6 +1,6 @@
 //! Decompresses gzip for all APIs, within a size limit and the memory budget.
 
-use anabranch_runtime::BudgetExhausted;
+use anabranch_memory::BudgetExhausted;
 use flate2::bufread::MultiGzDecoder;
 use http::HeaderMap;
 use http::header::CONTENT_ENCODING;

@@ -4,7 +4,8 @@ use crate::admin::AdminRoutes;
 use crate::endpoints::EndpointRoutes;
 use crate::pages::Pages;
 use crate::sigv4::Verification;
-use anabranch_runtime::{BUFFER_DRAIN_MAX, MemoryBudget, TRANSFER_BYTES_PER_SECOND_MIN};
+use anabranch_memory::MemoryBudget;
+use anabranch_runtime::{BUFFER_DRAIN_MAX, TRANSFER_BYTES_PER_SECOND_MIN};
 use anabranch_types::{AccountId, Region};
 use std::time::Duration;
 

@@ -4,7 +4,8 @@
 
 use crate::backend::{self, Backend};
 use crate::connection::ConnectionState;
-use anabranch_runtime::{MemoryBudget, Outflow, TaskGroup};
+use anabranch_memory::{MemoryBudget, Outflow};
+use anabranch_runtime::TaskGroup;
 use anabranch_service::{ApiError, Origin, Principal};
 use bytes::Bytes;
 use http::request::Parts;

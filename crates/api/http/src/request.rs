@@ -12,12 +12,13 @@ use crate::service::{Call, OperationInfo, RETRY_AFTER, Rejection, Reply, Service
 use crate::sigv4::{BodyHash, Claim, Signer};
 use crate::unauthenticated::head_bytes;
 use crate::{backend, cors, dates, missing_service, trace};
-use anabranch_runtime::{Charge, DeferredSpan, Env, Holder, UNCHARGED_BYTES_MAX};
+use anabranch_memory::{Charge, UNCHARGED_BYTES_MAX};
+use anabranch_runtime::{DeferredSpan, Env};
 use anabranch_service::{ApiError, ErrorCode, Numbering, Principal, RequestContext};
 use anabranch_telemetry::GaugeGuard;
 use anabranch_telemetry::fields::SPAN_KIND;
 use anabranch_telemetry::{continue_trace, keep_if_traced, record_response};
-use anabranch_types::{Region, RequestId};
+use anabranch_types::{Holder, Region, RequestId};
 use bytes::Bytes;
 use http::header::{CONNECTION, CONTENT_LENGTH, DATE, EXPECT, ORIGIN};
 use http::request::Parts;

@@ -1,7 +1,7 @@
 //! Response bodies and the headers that describe them.
 
 use crate::pieces::Pieces;
-use anabranch_runtime::UNCHARGED_BYTES_MAX;
+use anabranch_memory::UNCHARGED_BYTES_MAX;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, USER_AGENT};

@@ -1,7 +1,8 @@
 //! The interface between the server and an AWS service.
 
 use crate::response::{StreamingBody, buffered};
-use anabranch_runtime::{Env, MemoryBudget};
+use anabranch_memory::MemoryBudget;
+use anabranch_runtime::Env;
 use anabranch_service::{ApiError, ErrorCode, RequestContext};
 use anabranch_types::{RequestId, Timestamp};
 use bytes::Bytes;

@@ -10,7 +10,7 @@ use crate::connection::ConnectionState;
 use crate::pieces::Pieces;
 use crate::response::{ResponseBody, full_body};
 use crate::server::{HttpServer, PUBLIC_BYTES};
-use anabranch_runtime::{BudgetExhausted, MemoryBudget};
+use anabranch_memory::{BudgetExhausted, MemoryBudget};
 use bytes::Bytes;
 use http::Version;
 use http::request::Parts;

@@ -1,4 +1,4 @@
-//! Injectable time, randomness, disk and tasks, and the pools that a node's clients share (D12).
+//! Injectable time, randomness, disk and tasks (D12).
 //!
 //! Higher layers get these only from this crate, which lints enforce. That lets a whole cluster run in the
 //! deterministic simulator. This crate opens no sockets and knows streams only by id. Start with [`Env`].
@@ -16,10 +16,9 @@ mod disk_space;
 pub mod durable;
 mod env;
 pub mod fs;
-mod memory;
 #[cfg(feature = "planted-bugs")]
 pub mod planted;
-mod pool;
+mod pressure;
 mod progress;
 mod random;
 mod read_times;
@@ -36,15 +35,11 @@ pub use clock_jump::{ClockJump, DRIFT_TOLERATED, JUMP_TOLERATED, Jump, SETTLED_A
 pub use deferred_span::DeferredSpan;
 pub use disk_space::DiskSpace;
 pub use env::Env;
-pub use memory::{
-    BudgetExhausted, Charge, ClientWait, Grant, MemoryBudget, MemoryUse, Outflow, PAGE_BYTES_MIN, ReceiveBuffer,
-    UNADMITTED_BYTES_MAX, UNCHARGED_BYTES_MAX, charge_ahead, response_cost,
-};
-pub use pool::{Holder, Holding, Pool, PoolReport, PoolUnit, Pools, Pressure, PressureKind, Share, leaves_room};
+pub use pressure::{Holding, PoolReport, PoolUnit, Pools, Pressure, PressureKind};
 pub use progress::{BUFFER_DRAIN_MAX, Progress, Stalled, TRANSFER_BYTES_PER_SECOND_MIN, transfer_time};
 pub use random::{OsRandom, Random, SeededRandom};
 pub use read_times::{MOMENT, SLOW_AFTER, STALLED_AFTER};
-pub use socket::send_promptly;
+pub use socket::{UNSENT_BYTES_MAX, send_promptly};
 pub use tasks::{FailureCause, OnFailure, Stragglers, TASK_SPAN_TARGET, TaskFailure, TaskGroup, TaskOutcome};
 pub use timeline::{ExpiryDelay, GAP_TOLERATED, Gap, PROVEN_AFTER, Timeline};
 pub use trusted_wall::TrustedWall;

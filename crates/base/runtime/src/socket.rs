@@ -5,7 +5,7 @@ use tokio::net::TcpStream;
 
 /// The bytes that may wait in a socket. The kernel's default is megabytes, behind which a ping would queue, and which
 /// would hide a reader that has stopped.
-pub(crate) const UNSENT_BYTES_MAX: usize = 128 << 10;
+pub const UNSENT_BYTES_MAX: usize = 128 << 10;
 
 /// Makes `stream` send at once, and hold few unsent bytes.
 ///

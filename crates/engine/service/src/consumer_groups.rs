@@ -3,7 +3,7 @@
 use crate::trim::TrimGap;
 use crate::{ApiError, Call, ReadRecords, RequestContext, StreamSelector};
 pub use anabranch_lease::{Checkpoint, Epoch, GroupSummary, Release, WorkerId, limits as group_limits};
-use anabranch_runtime::Grant;
+use anabranch_memory::Grant;
 use anabranch_types::{ConsumerName, SequenceNumber, ShardId, Timestamp};
 use futures::stream::BoxStream;
 use std::time::Duration;

@@ -2,7 +2,7 @@
 
 use crate::records::{ChildShard, IteratorStart, Record};
 use crate::trim::TrimGap;
-use anabranch_runtime::Grant;
+use anabranch_memory::Grant;
 use anabranch_types::{ConsumerArn, ConsumerName, SequenceNumber, StreamArn, StreamName, Tags, Timestamp};
 use bytes::Bytes;
 use std::sync::{Arc, OnceLock};

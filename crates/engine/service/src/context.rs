@@ -1,7 +1,7 @@
 //! The caller and the parameters that accompany every request.
 
 use crate::{SecretKey, Session};
-use anabranch_runtime::Outflow;
+use anabranch_memory::Outflow;
 use anabranch_types::{AccountId, HashKeyRange, Monotonic, RecordId, Region, RequestId, StreamUid, WriterId};
 use std::collections::BTreeMap;
 use std::net::IpAddr;

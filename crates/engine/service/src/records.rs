@@ -3,7 +3,7 @@
 use crate::error::{ApiError, ErrorCode};
 use crate::stream_selector::StreamSelector;
 use crate::trim::TrimGap;
-use anabranch_runtime::Grant;
+use anabranch_memory::Grant;
 use anabranch_types::limits::RECORD_BYTES_MAX;
 use anabranch_types::{
     AGGREGATE_MAGIC, Chunks, HashKey, HashKeyRange, InvalidChunk, PartitionKey, RecordDistribution, RecordMark,

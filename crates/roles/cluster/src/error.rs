@@ -2,7 +2,7 @@
 
 use anabranch_catalog::CreateStreamError;
 use anabranch_limiter::Bucket;
-use anabranch_runtime::BudgetExhausted;
+use anabranch_memory::BudgetExhausted;
 use anabranch_types::{Counter, GroupId, NodeId};
 use std::time::Duration;
 

@@ -6,9 +6,9 @@
 mod shared_rate;
 
 use anabranch_limiter::RateExceeded;
-use anabranch_runtime::{Holder, PoolUnit, Pools, Pressure, PressureKind};
+use anabranch_runtime::{PoolUnit, Pools, Pressure, PressureKind};
 use anabranch_service::{Operation, Principal};
-use anabranch_types::{Monotonic, StreamUid};
+use anabranch_types::{Holder, Monotonic, StreamUid};
 use parking_lot::Mutex;
 use shared_rate::SharedRate;
 use std::collections::BTreeMap;

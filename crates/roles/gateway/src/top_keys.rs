@@ -6,8 +6,8 @@ use crate::groups::backlog::{CONCURRENT_READS, count, share_of_bytes, unmetered_
 use crate::{browse, encryption, resolve};
 use anabranch_catalog::{BACKLOG_LEVEL, Shard, StreamMap};
 use anabranch_cluster::{NodeError, ReadRequest, ReadStart};
-use anabranch_runtime::Holder;
 use anabranch_service::{ApiError, KeyTraffic, ListTopKeys, Record, RequestContext, TopKeys, Traffic, messages};
+use anabranch_types::Holder;
 use anabranch_types::{Counter, Timestamp};
 use futures::{StreamExt, TryStreamExt, stream};
 use std::cmp::Reverse;

@@ -7,7 +7,7 @@ use crate::locate::locate;
 use crate::queues::expiry::Undelivered;
 use crate::tier::{FETCH_WAIT, Lookup};
 use anabranch_cluster::{NodeError, ReadStart, ShardKey, TrimCall, TrimStep};
-use anabranch_runtime::Share;
+use anabranch_memory::Share;
 use anabranch_shard::{ChunkKey, Extent, Shard, ShardCut, ShardNo, StoredChunk, Trim, plain_chunk_bytes};
 use anabranch_store::{Direction, Family, Store, StoreError};
 use anabranch_types::{Counter, RecordMark, Timestamp};

@@ -7,7 +7,8 @@
 use crate::config::{LogConfig, NodeConfig};
 use crate::metrics;
 use anabranch_consensus::InFlight;
-use anabranch_runtime::{Env, MemoryBudget, OnFailure, PoolUnit, Pools};
+use anabranch_memory::MemoryBudget;
+use anabranch_runtime::{Env, OnFailure, PoolUnit, Pools};
 use std::time::Duration;
 
 /// The name of the request share among the node's pools.

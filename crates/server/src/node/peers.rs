@@ -10,7 +10,8 @@ use anabranch_cluster::{
     Epochs, JoinNode, JoinReply, JoinRequest, KnownPeers, NodeError, NodeIdentity, PeerAddress, PeerLinks, PeerOptions,
     PeerServer, PeerServices, Peers, Role, ViewWatch,
 };
-use anabranch_runtime::{Env, MemoryBudget, OnFailure, TaskGroup};
+use anabranch_memory::MemoryBudget;
+use anabranch_runtime::{Env, OnFailure, TaskGroup};
 use anabranch_types::NodeId;
 use anabranch_types::{Monotonic, Timestamp};
 use futures::future::{BoxFuture, ready};

@@ -7,7 +7,7 @@ use super::input::{count, stream_arn};
 use super::{Call, Output, dry_run};
 use crate::encoding::Encoding;
 use crate::model::Fields;
-use anabranch_runtime::Grant;
+use anabranch_memory::Grant;
 use anabranch_service::{ApiError, DryRun, GetRecords, Record, ShardIterator};
 
 /// The member names, a sequence number, a time and an encryption type of one record. A response's own members need less.

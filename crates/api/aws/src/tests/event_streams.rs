@@ -4,7 +4,7 @@ use super::*;
 use crate::event_stream::{DecodedMessage, read as read_message};
 use crate::kinesis::Operation;
 use crate::kinesis::bad_inputs::{as_json, encoded, good_input};
-use anabranch_runtime::MemoryBudget;
+use anabranch_memory::MemoryBudget;
 use anabranch_service::{ApiError, ChildShard, ErrorCode, Record, SubscribeToShardEvent};
 use anabranch_types::limits::SUBSCRIPTION_TAKEOVER_AFTER;
 use anabranch_types::{Counter, HashKeyRange, SequenceNumber, ShardEpoch, ShardId};

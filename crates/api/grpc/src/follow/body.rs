@@ -2,8 +2,8 @@
 
 use crate::framing::PREFIX_BYTES;
 use crate::streaming::ResponseStream;
+use anabranch_memory::{Grant, PAGE_BYTES_MIN};
 use anabranch_proto::v1::FollowResponse;
-use anabranch_runtime::{Grant, PAGE_BYTES_MIN};
 use bytes::{BufMut, Bytes};
 use futures::{StreamExt, stream};
 use http::HeaderMap;
@@ -88,7 +88,7 @@ impl FollowBody {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use anabranch_runtime::MemoryBudget;
+    use anabranch_memory::MemoryBudget;
     use proptest::prelude::*;
     use proptest::test_runner::RngSeed;
 

@@ -4,8 +4,8 @@ use crate::call::Call;
 use crate::errors::CallError;
 use crate::streaming::{self, StreamResult};
 use crate::wire;
+use anabranch_memory::Grant;
 use anabranch_proto::v1::*;
-use anabranch_runtime::Grant;
 use anabranch_service::{
     ConsumerPage, DeregisterStreamConsumer, DescribeStreamConsumer, ListStreamConsumers, RegisterStreamConsumer,
 };

@@ -2,10 +2,10 @@
 
 use crate::fake::{child, number, record};
 use crate::harness::{Harness, details, orders};
+use anabranch_memory::MemoryBudget;
 use anabranch_proto::v1::records_client::RecordsClient;
 use anabranch_proto::v1::starting_position::{Here, Start};
 use anabranch_proto::v1::*;
-use anabranch_runtime::MemoryBudget;
 use anabranch_service::{ApiError, ErrorCode, GetRecords, GetRecordsOutput, ReadRecords, Record, ShardIterator};
 use anabranch_types::{ChunkList, Chunks, Holder, SequenceNumber, StreamUid};
 use futures::FutureExt;

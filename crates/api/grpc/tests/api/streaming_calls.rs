@@ -11,7 +11,7 @@ use anabranch_proto::v1::consumers_client::ConsumersClient;
 use anabranch_proto::v1::records_client::RecordsClient;
 use anabranch_proto::v1::starting_position::{Here, Start};
 use anabranch_proto::v1::*;
-use anabranch_runtime::Holder;
+use anabranch_types::Holder;
 use futures::stream;
 use std::sync::Arc;
 use tonic::{Code, Status, Streaming};

@@ -6,7 +6,8 @@
 use super::MalformedHeads;
 use super::slots::Slot;
 use crate::options::HttpTimeouts;
-use anabranch_runtime::{Outflow, TRANSFER_BYTES_PER_SECOND_MIN};
+use anabranch_memory::Outflow;
+use anabranch_runtime::TRANSFER_BYTES_PER_SECOND_MIN;
 use anabranch_types::limits::SUBSCRIPTION_DURATION;
 use parking_lot::Mutex;
 use std::pin::Pin;

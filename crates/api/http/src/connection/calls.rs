@@ -3,7 +3,8 @@
 //! The HTTP/2 library does not poll a body while a frame waits for the client's window. So an eviction drops the call's
 //! task, which resets its stream and discards its frames.
 
-use anabranch_runtime::{Outflow, SLOW_AFTER};
+use anabranch_memory::Outflow;
+use anabranch_runtime::SLOW_AFTER;
 use futures::FutureExt;
 use futures::task::AtomicWaker;
 use hyper::rt::Executor;

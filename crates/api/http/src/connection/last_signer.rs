@@ -1,6 +1,6 @@
 //! Chooses the account for a request body, which arrives before its signature can be verified.
 
-use anabranch_runtime::Holder;
+use anabranch_types::Holder;
 use parking_lot::Mutex;
 use std::sync::Arc;
 

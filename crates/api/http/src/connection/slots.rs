@@ -8,8 +8,9 @@ mod table;
 pub(super) use footprint::Buffers;
 pub use table::ConnectionMemory;
 
-use anabranch_runtime::{Holder, Pools};
+use anabranch_runtime::Pools;
 use anabranch_service::Origin;
+use anabranch_types::Holder;
 use footprint::Footprint;
 use parking_lot::Mutex;
 use std::sync::Arc;

@@ -2,8 +2,9 @@
 
 use super::last_signer::LastSigner;
 use super::slots::Slot;
-use anabranch_runtime::{Holder, MemoryBudget, Outflow};
+use anabranch_memory::{MemoryBudget, Outflow};
 use anabranch_service::{Origin, Principal};
+use anabranch_types::Holder;
 use tokio_util::sync::CancellationToken;
 
 /// Where a connection comes from and how to close it. Clones share the slot and the token.

@@ -7,7 +7,7 @@ use super::activity::OpenRequest;
 use super::calls::{Sending, UnwrittenFrame};
 use crate::protocol::ProtocolBody;
 use crate::response::BufferedBody;
-use anabranch_runtime::UNCHARGED_BYTES_MAX;
+use anabranch_memory::UNCHARGED_BYTES_MAX;
 use bytes::{Buf, Bytes};
 use http::HeaderMap;
 use http_body_util::Either;

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::testing::gzip;
-use anabranch_runtime::MemoryBudget;
+use anabranch_memory::MemoryBudget;
 
 fn compressed(mut request: Request<Full<Bytes>>) -> Request<Full<Bytes>> {
     request.headers_mut().insert("content-encoding", "gzip".parse().expect("ASCII"));

@@ -77,7 +77,7 @@ async fn endpoints_need_no_signature_and_other_paths_are_forbidden() {
 async fn only_a_503_gets_a_default_retry_time_and_browsers_may_read_it() {
     let mut request = signed("ListStreams", "{}");
     request.headers_mut().insert("origin", "https://page".parse().expect("ASCII"));
-    let memory = anabranch_runtime::MemoryBudget::new(1);
+    let memory = anabranch_memory::MemoryBudget::new(1);
     let response = server(HttpOptions { memory, ..options() }).handle(request).await;
     let millis: u64 = response.headers()["x-amz-retry-after"].to_str().expect("ASCII").parse().expect("a number");
     assert!(response.status() == 503 && (500..1_000).contains(&millis), "{millis}");

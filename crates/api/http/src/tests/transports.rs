@@ -1,7 +1,7 @@
 //! HTTP/1.1 and HTTP/2, plain and over TLS, on the same port.
 
 use super::*;
-use anabranch_runtime::MemoryBudget;
+use anabranch_memory::MemoryBudget;
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use rustls::ClientConfig;

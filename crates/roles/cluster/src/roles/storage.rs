@@ -11,8 +11,8 @@ use crate::roles::trim::TrimCall;
 use anabranch_catalog::{Ending, Shard, StreamMap};
 use anabranch_consensus::Confirmation;
 use anabranch_limiter::Bucket;
-use anabranch_runtime::Holder;
 use anabranch_shard::{Bundle, PutChunks, PutRecordRef};
+use anabranch_types::Holder;
 use anabranch_types::{
     AccountId, Chunks, Counter, GroupId, HashKey, MapVersion, NodeId, PartitionKey, RecordDistribution, RecordId,
     RecordMark, ReplicaId, RequestId, ShardId, StreamName, StreamUid, Timestamp,

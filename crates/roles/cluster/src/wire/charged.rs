@@ -2,7 +2,7 @@
 //! node's own clients, and calls from other nodes come on top.
 
 use crate::wire::rejection::{RejectedField, Rejection};
-use anabranch_runtime::{BudgetExhausted, Charge, Grant, MemoryBudget};
+use anabranch_memory::{BudgetExhausted, Charge, Grant, MemoryBudget};
 use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 use parking_lot::Mutex;

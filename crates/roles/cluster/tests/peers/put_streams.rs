@@ -5,7 +5,7 @@ use crate::net::{Node, pair_with, soon};
 use anabranch_cluster::{
     Attempt, NodeError, PeerOptions, PutItem, PutRecordIn, PutRequest, Router, ShardKey, StorageNode,
 };
-use anabranch_runtime::MemoryBudget;
+use anabranch_memory::MemoryBudget;
 use anabranch_types::{GroupId, HashKey, NodeId, PartitionKey, RequestId, ShardId, StreamUid, Timestamp};
 use bytes::Bytes;
 use std::collections::BTreeMap;

@@ -4,7 +4,7 @@ use crate::fakes::{Script, storing};
 use crate::net::{Node, pair_with, soon};
 use crate::remote::{read, records_of};
 use anabranch_cluster::{Cause, NodeError, PeerOptions, ReadRequest, StorageNode};
-use anabranch_runtime::MemoryBudget;
+use anabranch_memory::MemoryBudget;
 use anabranch_types::{GroupId, NodeId};
 use futures::FutureExt;
 use futures::future::join_all;

@@ -8,7 +8,7 @@ use anabranch_cluster::{
     RecordOut, RecordResult, Role, Router, ShardKey, StorageNode, SubscriptionRead,
 };
 use anabranch_limiter::Bucket;
-use anabranch_runtime::MemoryBudget;
+use anabranch_memory::MemoryBudget;
 use anabranch_types::{
     AccountId, Counter, GroupId, HashKey, MapVersion, NodeId, PartitionKey, RecordMark, ReplicaId, RequestId, ShardId,
     StreamName, StreamUid, Timestamp,

@@ -6,8 +6,8 @@
 use super::authorized_gateway::AuthorizedGateway;
 use super::coordination::WORKER_ACTIONS;
 use crate::target::Target;
-use anabranch_runtime::Holder;
 use anabranch_service::*;
+use anabranch_types::Holder;
 use anabranch_types::{AttachmentArn, ConsumerArn, StreamName};
 use futures::future::{BoxFuture, MaybeDone};
 use futures::stream::BoxStream;

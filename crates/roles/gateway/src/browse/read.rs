@@ -6,9 +6,9 @@ use crate::records::get_shard_iterator::{first_counter, first_shown, known_shard
 use crate::{encryption, resolve};
 use anabranch_catalog::{Shard, StreamMap};
 use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest, ShardKey};
-use anabranch_runtime::Holder;
 use anabranch_service::{ApiError, Browse, BrowseStart, Browsed, IteratorStart, RequestContext, StreamSelector};
 use anabranch_types::Counter;
+use anabranch_types::Holder;
 use std::time::Duration;
 
 /// All users of the console share the read budget of this group id, which no consumer group reaches.

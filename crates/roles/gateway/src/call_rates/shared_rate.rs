@@ -5,8 +5,8 @@
 //! The total thus stays within the rate, and each new token goes to the waiting caller with the fewest calls.
 
 use anabranch_limiter::{RateExceeded, TokenBucket};
-use anabranch_runtime::{Holder, Holding};
-use anabranch_types::Monotonic;
+use anabranch_runtime::Holding;
+use anabranch_types::{Holder, Monotonic};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::num::NonZeroU64;

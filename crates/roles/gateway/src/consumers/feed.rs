@@ -16,7 +16,8 @@ use crate::gateway::Gateway;
 use anabranch_cluster::{
     FeedId, FeedPoll, FeedReply, LEADER_CHECK_INTERVAL, MemberId, NodeError, ReadReply, ReadRequest, StorageNode,
 };
-use anabranch_runtime::{MemoryBudget, OnFailure};
+use anabranch_memory::MemoryBudget;
+use anabranch_runtime::OnFailure;
 use anabranch_types::GroupId;
 use members::Members;
 use page::SharedPage;

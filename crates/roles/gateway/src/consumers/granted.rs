@@ -3,7 +3,8 @@
 use crate::gateway::Gateway;
 use crate::shard_calls::WAIT_MIN;
 use anabranch_cluster::{Attempt, Cause, NodeError, ReadReply, ReadRequest, ShardKey};
-use anabranch_runtime::{BudgetExhausted, Grant, MOMENT, MemoryBudget, OnFailure, STALLED_AFTER, response_cost};
+use anabranch_memory::{BudgetExhausted, Grant, MemoryBudget, response_cost};
+use anabranch_runtime::{MOMENT, OnFailure, STALLED_AFTER};
 use anabranch_service::RequestContext;
 use anabranch_types::{Counter, Holder, Monotonic};
 use futures::future::BoxFuture;

@@ -8,9 +8,10 @@ use crate::gateway::Gateway;
 use crate::resolve::{node_failed, read_failed};
 use anabranch_catalog::Shard;
 use anabranch_cluster::{NodeError, ReadReply};
-use anabranch_runtime::{Holder, blocking, response_cost};
+use anabranch_memory::response_cost;
+use anabranch_runtime::blocking;
 use anabranch_service::{ApiError, ReadRecords};
-use anabranch_types::{ChunkList, Chunks, ChunksBuilder, DataKeyId, StreamUid};
+use anabranch_types::{ChunkList, Chunks, ChunksBuilder, DataKeyId, Holder, StreamUid};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -8,7 +8,8 @@ use crate::records::resume;
 use anabranch_catalog::{Shard, StreamMap};
 use anabranch_cluster::{NodeError, SubscriptionRead};
 use anabranch_lease::Position;
-use anabranch_runtime::{Grant, MOMENT, SLOW_AFTER, STALLED_AFTER};
+use anabranch_memory::Grant;
+use anabranch_runtime::{MOMENT, SLOW_AFTER, STALLED_AFTER};
 use anabranch_service::{
     ApiError, Checkpoint, ErrorCode, GroupEvent, IteratorStart, LeaseId, RequestContext, messages,
 };

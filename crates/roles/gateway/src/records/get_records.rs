@@ -15,7 +15,7 @@ use crate::tokens::iterator::Position;
 use anabranch_catalog::{Shard, StreamMap, StreamStatus};
 use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest, ShardKey};
 use anabranch_limiter::Bucket;
-use anabranch_runtime::{Grant, PAGE_BYTES_MIN};
+use anabranch_memory::{Grant, PAGE_BYTES_MIN};
 use anabranch_service::{
     ApiError, ChildShard, GetRecords, GetRecordsOutput, ReadRecords, RequestContext, ShardIterator, TrimGap, messages,
 };

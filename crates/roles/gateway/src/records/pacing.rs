@@ -10,8 +10,8 @@
 mod holdings;
 
 use anabranch_cluster::{NodeError, RateWindow};
-use anabranch_runtime::{Holder, Holding, Pressure, PressureKind};
-use anabranch_types::GroupId;
+use anabranch_runtime::{Holding, Pressure, PressureKind};
+use anabranch_types::{GroupId, Holder};
 use holdings::Holdings;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};

@@ -14,11 +14,11 @@ use crate::monitoring::{PutMeter, record_rejected_put};
 use crate::resolve;
 use anabranch_catalog::StreamMap;
 use anabranch_cluster::{NodeError, RecordResult};
-use anabranch_runtime::Holder;
 use anabranch_service::{
     ApiError, ErrorCode, Numbering, Operation, PutEntry, PutRecordOutput, PutRecords, PutRecordsOutput, PutResult,
     RequestContext, StreamSelector, messages,
 };
+use anabranch_types::Holder;
 use anabranch_types::{
     AccountId, GroupId, HashKey, Monotonic, RecordId, RequestId, SequenceNumber, ShardEpoch, ShardId, limits,
 };

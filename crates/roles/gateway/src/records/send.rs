@@ -5,7 +5,7 @@ use super::plaintext;
 use super::route::Part;
 use crate::gateway::Gateway;
 use anabranch_cluster::{Attempt, NodeError, PutReply, PutRequest, RecordResult, StorageNode};
-use anabranch_runtime::Holder;
+use anabranch_types::Holder;
 use anabranch_types::{GroupId, Monotonic, RequestId, ShardId};
 use std::sync::Arc;
 

@@ -4,7 +4,7 @@ use super::world::{START, World, context, named};
 use anabranch_catalog::{FinishRetention, ReshardStep};
 use anabranch_cluster::ClusterView;
 use anabranch_kms::{DataKey, Kms, KmsError};
-use anabranch_runtime::MemoryBudget;
+use anabranch_memory::MemoryBudget;
 use anabranch_service::{
     ApiError, DescribeStreamSummary, ErrorCode, GetRecords, IteratorStart, Kinesis, PutEntry, PutRecords, Record,
     RegisterStreamConsumer, RequestContext, ShardIterator, StartStreamEncryption, StopStreamEncryption, StreamStatus,

@@ -3,7 +3,7 @@
 use super::world::{START, ScriptedReads, World, context};
 use anabranch_cluster::{Attempt, Cause, NodeError, ReadReply, ReadRequest, RecordOut};
 use anabranch_limiter::Bucket;
-use anabranch_runtime::{Grant, MemoryBudget, response_cost};
+use anabranch_memory::{Grant, MemoryBudget, response_cost};
 use anabranch_service::{ErrorCode, FollowPage, FollowPages, GetRecords, IteratorStart, Kinesis};
 use anabranch_types::{Counter, Holder, StreamUid};
 use futures::TryStreamExt;

@@ -145,7 +145,7 @@ async fn overload_throttles_a_first_attempt_and_leaves_the_outcome_of_a_retry_un
     let stream = world.active("orders", 1);
     let group = stream.shards()[0].group;
     put(&world, "orders", 1, &[1]).await.expect("stored");
-    let own = anabranch_runtime::Holder::Stream(stream.stream.uid);
+    let own = anabranch_types::Holder::Stream(stream.stream.uid);
     let _full = world.gateway.pacing.admit(group, &own, 1 << 40, Duration::ZERO).await.expect("the group is idle");
     let attempt = async |numbering| {
         let partition_key = PartitionKey::new("key".to_owned()).expect("valid");

@@ -310,7 +310,7 @@ async fn the_end_of_a_shard_is_delivered_with_its_children_once_they_are_open() 
 #[tokio::test(start_paused = true)]
 async fn a_subscription_begins_at_once_although_its_first_read_must_wait_for_memory() {
     let mut subscribed = subscribed(ScriptedReads::scripted(|_, _| (Duration::ZERO, Ok(reply(1, 3))))).await;
-    let memory = anabranch_runtime::MemoryBudget::new(1 << 20);
+    let memory = anabranch_memory::MemoryBudget::new(1 << 20);
     subscribed.world.gateway.options_mut().memory = memory.clone();
     let all = memory.charge(1 << 20).expect("it is free");
 

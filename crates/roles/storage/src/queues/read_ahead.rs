@@ -1,6 +1,6 @@
 //! Decides how far a queue reads ahead. Those records are request memory, and the other shards wait behind them.
 
-use anabranch_runtime::MemoryUse;
+use anabranch_memory::MemoryUse;
 use anabranch_types::Monotonic;
 use std::time::Duration;
 

@@ -4,10 +4,10 @@ use super::reader::Reader;
 use super::{QueueReplica, Reply, with_queue};
 use crate::metrics;
 use anabranch_cluster::{NodeError, ShardKey};
+use anabranch_memory::{MemoryBudget, response_cost};
 use anabranch_queue::limits::ENTRY_RECORDS_MAX;
 use anabranch_queue::{Batch, Claim, Delivered, Kind, Outcome, Receive, RecordKey, Settlement, encode};
-use anabranch_runtime::{Holder, MemoryBudget, response_cost};
-use anabranch_types::{RecordOut, ShardId, StreamUid, Timestamp};
+use anabranch_types::{Holder, RecordOut, ShardId, StreamUid, Timestamp};
 use std::collections::BTreeSet;
 
 /// The scans for the new records of one receive, and those for its redeliveries.

@@ -1,6 +1,6 @@
 //! The records that a scan has found. This is their only copy between the store and the reader's connection.
 
-use anabranch_runtime::{BudgetExhausted, Grant, response_cost};
+use anabranch_memory::{BudgetExhausted, Grant, response_cost};
 use anabranch_types::{CheckedChunk, Chunks, ChunksBuilder};
 
 pub(super) struct Collected {

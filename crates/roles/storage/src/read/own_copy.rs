@@ -7,7 +7,7 @@ use crate::metrics;
 use crate::shared_state::SharedState;
 use anabranch_cluster::{NodeError, ReadReply, ReadRequest};
 use anabranch_limiter::Bucket;
-use anabranch_runtime::{Grant, Pool, Share};
+use anabranch_memory::{Grant, Pool, Share};
 use anabranch_shard::ShardNo;
 use anabranch_types::{Counter, Timestamp};
 use std::sync::Arc;

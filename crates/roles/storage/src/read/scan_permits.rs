@@ -3,8 +3,9 @@
 //! A consumer that restarts from the beginning reads all its shards at once and can saturate the disk. Its stream
 //! leaves slots to the others. With an unbounded wait, callers would time out and join the same queue again.
 
-use anabranch_runtime::{Holder, Pool, PressureKind, Share};
-use anabranch_types::StreamUid;
+use anabranch_memory::{Pool, Share};
+use anabranch_runtime::PressureKind;
+use anabranch_types::{Holder, StreamUid};
 use std::time::Duration;
 
 /// After this long a scan returns what it has, to free its permit, and a read waits for a permit as long. Together they

@@ -9,9 +9,10 @@
 use super::lookup::Lookup;
 use super::objects::{Fault, PageRead, TierObjects};
 use anabranch_cluster::ShardKey;
-use anabranch_runtime::{Charge, Env, Holder, MemoryBudget, OnFailure, Pool, PoolUnit, PressureKind, Share};
+use anabranch_memory::{Charge, MemoryBudget, Pool, Share};
+use anabranch_runtime::{Env, OnFailure, PoolUnit, PressureKind};
 use anabranch_shard::{ObjectHeader, ObjectName, ObjectSearch, Page, StoredChunk, Target};
-use anabranch_types::{Counter, Monotonic, RecordMark, StreamUid};
+use anabranch_types::{Counter, Holder, Monotonic, RecordMark, StreamUid};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};

@@ -6,9 +6,9 @@ use crate::world::{
 };
 use anabranch_cluster::{Attempt, NodeError, ReadRequest, ReadStart, ShardKey, StorageNode, SubscriptionRead};
 use anabranch_limiter::Bucket;
-use anabranch_runtime::{Env, Holder, ManualClock};
+use anabranch_runtime::{Env, ManualClock};
 use anabranch_store::{Batch, Direction, Family, MemoryStore};
-use anabranch_types::{Counter, ENCRYPTION_OVERHEAD_BYTES, MapVersion, RequestId, ShardId, StreamUid};
+use anabranch_types::{Counter, ENCRYPTION_OVERHEAD_BYTES, Holder, MapVersion, RequestId, ShardId, StreamUid};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 use std::sync::Arc;

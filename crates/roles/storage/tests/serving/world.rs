@@ -10,12 +10,13 @@ use anabranch_cluster::{
 };
 use anabranch_consensus::{GroupOptions, InFlight};
 use anabranch_limiter::ShardLimits;
+use anabranch_memory::{MemoryBudget, Pool, Share};
 use anabranch_runtime::fs::StdFs;
-use anabranch_runtime::{BlockingInPlace, Env, Holder, MemoryBudget, OnFailure, Pool, Share, SimulatedClock};
+use anabranch_runtime::{BlockingInPlace, Env, OnFailure, SimulatedClock};
 use anabranch_storage::{HostParts, Storage, StorageOptions};
 use anabranch_store::{MemoryStore, Store};
 use anabranch_types::{
-    AccountId, Counter, GroupId, HashKeyRange, MapVersion, NodeId, PartitionKey, ReplicaId, RequestId, ShardId,
+    AccountId, Counter, GroupId, HashKeyRange, Holder, MapVersion, NodeId, PartitionKey, ReplicaId, RequestId, ShardId,
     StreamName, StreamUid, Timestamp,
 };
 use anabranch_walog::{Options, Step, Walog};

@@ -4,8 +4,8 @@ use crate::metrics;
 use crate::node::memory::REQUEST_MEMORY;
 use anabranch_catalog::ShardMap;
 use anabranch_cluster::PoolShortage;
-use anabranch_runtime::{Holder, Holding, PoolReport, PoolUnit, PressureKind};
-use anabranch_types::Monotonic;
+use anabranch_runtime::{Holding, PoolReport, PoolUnit, PressureKind};
+use anabranch_types::{Holder, Monotonic};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

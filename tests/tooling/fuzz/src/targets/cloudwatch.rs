@@ -3,8 +3,9 @@
 use crate::input::Input;
 use anabranch_cloudwatch_api::{CloudWatchService, StsService};
 use anabranch_http::{Backend, Call, Service};
+use anabranch_memory::MemoryBudget;
 use anabranch_metric_store::{Datum, MetricStore, Minute, Query, Reply, decode, encode};
-use anabranch_runtime::{Env, MemoryBudget};
+use anabranch_runtime::Env;
 use anabranch_service::{
     ApiError, AssumeError, AssumeRole, ErrorCode, Grant, IdentityService, MetricService, Principal, RequestContext,
     RoleService,

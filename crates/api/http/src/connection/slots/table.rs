@@ -7,7 +7,8 @@
 //! 3. the newest connection of the user who has most.
 
 use crate::metrics;
-use anabranch_runtime::{Holder, Holding, PoolUnit, Pools, Pressure, PressureKind};
+use anabranch_runtime::{Holding, PoolUnit, Pools, Pressure, PressureKind};
+use anabranch_types::Holder;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use tokio_util::sync::CancellationToken;

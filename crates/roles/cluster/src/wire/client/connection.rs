@@ -14,7 +14,7 @@ use crate::wire::peers::PeerAddress;
 use crate::wire::rejection::{RejectedField, Rejection};
 use crate::wire::secret::Nonce;
 use crate::wire::watched::watched;
-use anabranch_runtime::response_cost;
+use anabranch_memory::response_cost;
 use anabranch_types::{Incarnation, Monotonic, NodeId};
 use futures::FutureExt;
 use futures::future::BoxFuture;

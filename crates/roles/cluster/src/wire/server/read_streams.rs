@@ -3,9 +3,9 @@
 use super::call_streams::{CallStreams, Replies, StreamedCall};
 use super::role_calls::{read_holder, storage_handler};
 use crate::wire::config::{REPLY_PIECE_BYTES_MAX, STREAMED_READS};
+use anabranch_memory::leaves_room;
 use anabranch_proto::peer::v1::storage_reads_server::StorageReads;
 use anabranch_proto::peer::v1::{ForwardedRead, ReadOutcome, ReplyPiece};
-use anabranch_runtime::leaves_room;
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;

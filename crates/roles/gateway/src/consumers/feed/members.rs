@@ -4,7 +4,8 @@
 
 use super::page::{Claim, Page, SharedPage};
 use anabranch_cluster::{FeedId, FeedPage, FeedPoll, FeedReply, MemberId, ReadRequest};
-use anabranch_runtime::{MOMENT, MemoryBudget, SLOW_AFTER};
+use anabranch_memory::MemoryBudget;
+use anabranch_runtime::{MOMENT, SLOW_AFTER};
 use anabranch_types::{Counter, Monotonic};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

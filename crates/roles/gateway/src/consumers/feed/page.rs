@@ -1,7 +1,7 @@
 //! Records that several readers share, while each pays for them from its own account.
 
 use anabranch_cluster::ReadReply;
-use anabranch_runtime::Grant;
+use anabranch_memory::Grant;
 use anabranch_service::EncodedEvent;
 use anabranch_types::{ChunkList, Chunks, Counter, InvalidChunk};
 use bytes::Bytes;

@@ -1,6 +1,7 @@
 //! Finds the streams that are not the cause of a shortage.
 
-use anabranch_runtime::{Holder, Holding};
+use anabranch_runtime::Holding;
+use anabranch_types::Holder;
 use std::collections::BTreeMap;
 
 /// The bytes of each holder, under a limit that changes and that one put may exceed. A `Pool` allows neither.

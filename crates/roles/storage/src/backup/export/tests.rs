@@ -7,13 +7,13 @@ use crate::config::StorageOptions;
 use crate::hosted_group::{HostParts, HostedGroup};
 use anabranch_cluster::{NodeError, ShardKey, Writable};
 use anabranch_consensus::GroupOptions;
+use anabranch_runtime::Env;
 use anabranch_runtime::fs::StdFs;
-use anabranch_runtime::{Env, Holder};
 use anabranch_shard::{CreateShards, DropStream, EnableExtents, NewShard, Parents, PutBuilder, Split};
 use anabranch_store::MemoryStore;
 use anabranch_types::{
-    AccountId, Counter, GroupId, HashKey, HashKeyRange, NodeId, ReplicaId, RequestId, ShardEpoch, ShardId, StreamName,
-    StreamUid, Timestamp,
+    AccountId, Counter, GroupId, HashKey, HashKeyRange, Holder, NodeId, ReplicaId, RequestId, ShardEpoch, ShardId,
+    StreamName, StreamUid, Timestamp,
 };
 use anabranch_walog::{Options, Walog};
 use bytes::Bytes;

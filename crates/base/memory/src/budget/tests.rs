@@ -1,5 +1,5 @@
 use super::*;
-use crate::read_times::STALLED_AFTER;
+use anabranch_runtime::STALLED_AFTER;
 use anabranch_types::StreamUid;
 use futures::FutureExt;
 use std::time::Duration;

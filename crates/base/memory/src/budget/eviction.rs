@@ -2,8 +2,8 @@
 //! moving yields last.
 
 use super::{Charge, MemoryBudget, Outflow};
-use crate::pool::{Accounts, Class, Holding, PressureKind};
-use crate::read_times::{SLOW_AFTER, STALLED_AFTER};
+use crate::pool::{Accounts, Class};
+use anabranch_runtime::{Holding, PressureKind, SLOW_AFTER, STALLED_AFTER};
 use anabranch_types::Holder;
 use parking_lot::{Mutex, MutexGuard};
 use std::cmp::Reverse;

@@ -4,13 +4,12 @@
 //! therefore leaves a quarter of a pool, and a holder without another share may take whatever is free.
 
 mod accounts;
-mod pressure;
 
+pub use accounts::leaves_room;
 pub(crate) use accounts::{Accounts, Class};
-pub use accounts::{Holding, leaves_room};
-pub use anabranch_types::Holder;
-pub use pressure::{PoolReport, PoolUnit, Pools, Pressure, PressureKind};
 
+use anabranch_runtime::{Holding, Pressure, PressureKind};
+use anabranch_types::Holder;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -1,14 +1,24 @@
 //! Records that a pool was short, and who held it then. The node reads these records for its log, health and metrics.
 
-use super::{Holder, Holding};
+use anabranch_types::Holder;
 use parking_lot::Mutex;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 /// How many holders a report names.
 const NAMED_HOLDERS: usize = 3;
+
+/// What one holder has of a pool.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Holding {
+    pub holder: Holder,
+    pub amount: u64,
+    /// A recent address of its clients, if one is known.
+    pub address: Option<IpAddr>,
+}
 
 /// What a shortage did to a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,7 +84,7 @@ impl Pressure {
         self.notes.counts[kind as usize].fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(crate) fn set_slow_reader(&self, slow_reader: Option<(Holder, Holding)>) {
+    pub fn set_slow_reader(&self, slow_reader: Option<(Holder, Holding)>) {
         *self.notes.slow_reader.lock() = slow_reader;
     }
 

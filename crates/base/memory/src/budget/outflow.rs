@@ -1,8 +1,8 @@
 //! Shows whether a client is reading its response. The kernel holds few unsent bytes, so the socket's writes show that.
 
-use crate::progress::{BUFFER_DRAIN_MAX, TRANSFER_BYTES_PER_SECOND_MIN, transfer_time};
-use crate::read_times::STALLED_AFTER;
-use crate::socket::UNSENT_BYTES_MAX;
+use anabranch_runtime::{
+    BUFFER_DRAIN_MAX, STALLED_AFTER, TRANSFER_BYTES_PER_SECOND_MIN, UNSENT_BYTES_MAX, transfer_time,
+};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;

@@ -16,8 +16,8 @@ pub use grant::{Grant, PAGE_BYTES_MIN, response_cost};
 pub use outflow::Outflow;
 pub use receive_buffer::ReceiveBuffer;
 
-use crate::pool::{Class, Pool, Pressure, PressureKind, Share};
-use crate::read_times::SLOW_AFTER;
+use crate::pool::{Class, Pool, Share};
+use anabranch_runtime::{Pressure, PressureKind, SLOW_AFTER};
 use anabranch_types::Holder;
 use bytes::Bytes;
 use eviction::{Transfers, Urgency};

@@ -1,9 +1,6 @@
 use super::*;
-use crate::pool::Pressure;
-use crate::progress::BUFFER_DRAIN_MAX;
-use crate::progress::transfer_time;
-use crate::read_times::STALLED_AFTER;
-use crate::socket::UNSENT_BYTES_MAX;
+use anabranch_runtime::Pressure;
+use anabranch_runtime::{BUFFER_DRAIN_MAX, STALLED_AFTER, UNSENT_BYTES_MAX, transfer_time};
 use anabranch_types::StreamUid;
 use futures::FutureExt;
 use futures::future::BoxFuture;

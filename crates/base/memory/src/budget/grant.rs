@@ -6,8 +6,8 @@
 use super::{
     BudgetExhausted, Charge, ClientWait, Held, LIGHT_BYTES, MemoryBudget, Outflow, Shared, UNCHARGED_BYTES_MAX, nagging,
 };
-use crate::pool::{Class, Pool, PressureKind, Share};
-use crate::read_times::{MOMENT, SLOW_AFTER};
+use crate::pool::{Class, Pool, Share};
+use anabranch_runtime::{MOMENT, PressureKind, SLOW_AFTER};
 use anabranch_types::{Chunks, Holder};
 use bytes::Bytes;
 use parking_lot::Mutex;

@@ -1,5 +1,6 @@
 //! The amount of each holder, and the rule that limits it.
 
+use anabranch_runtime::Holding;
 use anabranch_types::Holder;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -38,15 +39,6 @@ pub fn leaves_room(held: usize, free: usize) -> bool {
 
 fn room(held: usize, free: usize) -> usize {
     Class::Small.room(held, free)
-}
-
-/// What one holder has of a pool.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Holding {
-    pub holder: Holder,
-    pub amount: u64,
-    /// A recent address of its clients, if one is known.
-    pub address: Option<IpAddr>,
 }
 
 #[derive(Debug, Clone)]

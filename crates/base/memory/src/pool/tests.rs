@@ -1,4 +1,5 @@
 use super::*;
+use anabranch_runtime::{PoolReport, PoolUnit, Pools};
 use anabranch_types::StreamUid;
 use futures::FutureExt;
 use proptest::prelude::*;
