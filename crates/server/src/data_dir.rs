@@ -14,16 +14,15 @@ mod error;
 mod identity;
 mod lock;
 pub(crate) mod set_aside;
-mod wait_file;
 
 pub(crate) use ephemeral::{mark_ephemeral, remove_abandoned};
 pub use error::{ClusterMismatch, DataDirError};
 pub use identity::{FORMAT_VERSION, Identity};
 pub(crate) use lock::{is_held, lock};
-pub(crate) use wait_file::WaitFile;
 
 use crate::config::KEY_FILE_DEFAULT;
 use anabranch_cluster::EPOCHS_FILE;
+use anabranch_operations::WaitFile;
 use anabranch_runtime::{Random, durable};
 use anabranch_types::Incarnation;
 use identity::IDENTITY_FILE;
@@ -90,7 +89,7 @@ impl Opened {
     /// [`DataDirError`]. Only the lock file has been changed.
     pub fn at(path: &Path) -> Result<Self, DataDirError> {
         durable::create_dir(path).map_err(|source| DataDirError::io("create", path, source))?;
-        let previous_start = wait_file::last_start(path);
+        let previous_start = lock::last_start(path);
         let locked = LockedDir { path: path.to_owned(), ephemeral: false, locks: vec![lock(path)?], previous_start };
         match identity::read(path)? {
             Some(identity) => {
@@ -174,6 +173,12 @@ impl DataDir {
 
     pub fn identity(&self) -> &Identity {
         &self.identity
+    }
+
+    /// As [`WaitFile::open`].
+    pub(crate) fn wait_file(&self, level: u16) -> (WaitFile, Option<std::time::Duration>) {
+        let this_start = lock::last_start(self.path()).unwrap_or_default();
+        WaitFile::open(self.path(), level, self.locked.previous_start.as_deref(), &this_start)
     }
 
     /// Whether the node has ever had the catalog.

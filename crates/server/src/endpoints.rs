@@ -17,11 +17,10 @@ mod render_cache;
 
 pub use render_cache::Render;
 
-use crate::health::Health;
-use crate::operations::Operations;
 use anabranch_admin_api::{NodeStatus, ProbeResult};
 use anabranch_backup::BackupService;
 use anabranch_http::{AdminRoutes, EndpointFuture, EndpointResponse, EndpointRoutes, Visibility};
+use anabranch_operations::{Health, Operations};
 use anabranch_runtime::Clock;
 use bytes::Bytes;
 use http::StatusCode;
@@ -174,7 +173,7 @@ fn rendered_response(content_type: &'static str, text: Result<Bytes, RenderFaile
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::health::Phase;
+    use anabranch_operations::Phase;
     use anabranch_runtime::Env;
     use anabranch_types::Timestamp;
 

@@ -4,7 +4,6 @@
 //! The first start and later starts take the same steps: open what exists and create what is missing. `startup.rs`
 //! has those steps.
 
-mod admin;
 mod certificate_expiry;
 mod clock;
 mod connection_memory;
@@ -22,7 +21,6 @@ mod log_witness;
 mod machine;
 mod membership_watch;
 mod memory;
-mod monitor;
 mod peer_tls;
 mod peers;
 mod rejoin;
@@ -33,7 +31,6 @@ mod startup;
 mod streams;
 mod tier;
 mod upgrade;
-mod vitals;
 
 pub(crate) use disk_space::{first_start_shortage, fit_to_disk, shortage_for_new_nodes};
 pub use error::StartError;
@@ -48,11 +45,11 @@ pub(crate) use second_cluster::MemberCalls;
 use crate::config::NodeConfig;
 use crate::data_dir::DataDir;
 use crate::endpoints::Render;
-use crate::health::{Health, Phase};
 use crate::listeners::Bound;
 use crate::run::shut_down_in_order;
 use anabranch_cluster::{Epochs, Writable};
 use anabranch_metadata::{CatalogStore, Metadata};
+use anabranch_operations::{Health, Phase};
 use anabranch_runtime::{Env, Stragglers};
 use anabranch_storage::Storage;
 use anabranch_walog::Walog;

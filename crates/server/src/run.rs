@@ -4,7 +4,7 @@
 
 pub use anabranch_cli::{Signals, StopSignal};
 
-use crate::health::{Health, Phase};
+use anabranch_operations::{Health, Phase};
 use anabranch_runtime::{Clock, Stragglers, TaskFailure, TaskGroup};
 use std::future::Future;
 use std::time::Duration;

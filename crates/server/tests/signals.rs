@@ -1,7 +1,7 @@
 //! Signals affect the whole process, so this test has its own binary.
 
+use anabranch_operations::{Health, Phase};
 use anabranch_runtime::Env;
-use anabranch_server::health::{Health, Phase};
 use anabranch_server::run::{RunError, Signals, StopSignal, run_until_stopped};
 use rustix::process::{Signal, getpid, kill_process};
 use std::time::Duration;

@@ -2,7 +2,6 @@
 
 use crate::config::{DataDirChoice, NodeConfig};
 use crate::data_dir::{DataDir, Opened};
-use crate::health::Health;
 use crate::listeners;
 use crate::node::{
     Listeners, MemberCalls, Node, PeerTransport, first_start_shortage, join_or_bootstrap, reset_if_removed,
@@ -11,6 +10,7 @@ use crate::node::{
 use crate::run::{Signals, drain_unless_signalled, run_until_stopped, start_unless_stopped};
 use crate::workers;
 use anabranch_catalog::NodeRole;
+use anabranch_operations::Health;
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_telemetry::{Metrics, Telemetry};
 use std::sync::Arc;

@@ -4,6 +4,7 @@ use super::DataDirError;
 use rustix::fs::FlockOperation;
 use std::fs::{File, OpenOptions};
 use std::io::{ErrorKind, Read, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 pub(super) const LOCK_FILE: &str = "LOCK";
@@ -50,4 +51,10 @@ fn pid_in(file: File) -> Option<u32> {
     let mut text = String::new();
     file.take(LOCK_TEXT_BYTES_MAX).read_to_string(&mut text).ok()?;
     text.lines().next()?.trim().parse().ok()
+}
+
+/// The modification time of the lock file. The pid in it is the same at every start of a container.
+pub(super) fn last_start(directory: &Path) -> Option<String> {
+    let lock = directory.join(LOCK_FILE).metadata().ok()?;
+    Some(format!("{}.{:09}", lock.mtime(), lock.mtime_nsec()))
 }

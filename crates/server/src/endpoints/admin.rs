@@ -1,7 +1,6 @@
 //! Serves the admin API, which `anabranch-admin-api` describes. The HTTP server authenticates the caller.
 
 use super::Endpoints;
-use crate::operations::{OperationError, OperationFuture, Operations, ReplicaMove};
 use anabranch_admin_api::{
     BALANCE_STATE, CLUSTER_HEALTH, Comparisons, Empty, GROUP_LIST, GROUP_MOVE, GROUP_RECOVER, GROUP_SPLIT,
     GROUP_SPLIT_STATE, GROUP_VERIFY, GroupList, MoveReplica, NODE_CLOCK_PLAN, NODE_LIST, NODE_REJOIN, NODE_SCALE_IN,
@@ -9,6 +8,7 @@ use anabranch_admin_api::{
 };
 use anabranch_backup::CallFailed;
 use anabranch_http::{AdminHandler, BACKUP_PATH, EndpointFuture, EndpointResponse, admin_error};
+use anabranch_operations::{OperationError, OperationFuture, Operations, ReplicaMove};
 use anabranch_types::{GroupId, NodeId, Timestamp};
 use bytes::Bytes;
 use http::StatusCode;

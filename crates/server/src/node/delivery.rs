@@ -1,12 +1,12 @@
 //! Starts this node's share of the delivery of channels.
 
-use super::admin::Reporter;
 use super::roles::Roles;
 use crate::config::NodeConfig;
 use crate::endpoints::Render;
 use anabranch_cluster::Rejection;
 use anabranch_delivery::Delivery;
 use anabranch_gateway::Gateway;
+use anabranch_operations::Reporter;
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_s3::Bucket;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ pub(super) fn start(config: &NodeConfig, gateway: &Gateway, reporter: &Reporter,
     let storage = Arc::clone(&reporter.storage);
     let store = config.channels.store.clone();
     let delivery = Delivery {
-        node: reporter.identity.node,
+        node: reporter.node,
         gateway: gateway.clone(),
         open_bucket: Arc::new(move |bucket, kms_key| Ok(Box::new(Bucket::open(&store, bucket, kms_key)?))),
         is_down: Box::new(move |node| down.lock().contains(&node)),

@@ -76,7 +76,7 @@ pub enum StartError {
     #[error(transparent)]
     NotAMember(#[from] anabranch_metadata::NotAMember),
     #[error(transparent)]
-    OlderNode(#[from] super::upgrade::OlderNode),
+    OlderNode(#[from] anabranch_operations::OlderNode),
     #[error("a replica did not start")]
     Hosting(#[from] Arc<HostingError>),
     #[error(transparent)]

@@ -5,10 +5,10 @@ use super::peers::PeerNet;
 use super::roles::Roles;
 use crate::config::NodeConfig;
 use crate::data_dir::DataDir;
-use crate::health::Health;
 use anabranch_backup::REMOVED_FILE;
 use anabranch_catalog::NodeState;
 use anabranch_cluster::{MetadataNode, MetadataRouter, PeerLinks, RejectedField, Rejection, ViewWatch};
+use anabranch_operations::Health;
 use anabranch_runtime::{Env, OnFailure, TaskGroup, blocking, durable};
 use anabranch_types::NodeId;
 use std::path::PathBuf;
@@ -140,7 +140,7 @@ fn set_readiness(is_secret_rejected: bool, health: &Health) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::health::Phase;
+    use anabranch_operations::Phase;
 
     #[test]
     fn a_node_is_not_ready_while_its_peers_reject_its_secret() {

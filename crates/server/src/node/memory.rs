@@ -8,11 +8,10 @@ use crate::config::{LogConfig, NodeConfig};
 use crate::metrics;
 use anabranch_consensus::InFlight;
 use anabranch_memory::MemoryBudget;
+use anabranch_operations::REQUEST_MEMORY;
 use anabranch_runtime::{Env, OnFailure, PoolUnit, Pools};
 use std::time::Duration;
 
-/// The name of the request share among the node's pools.
-pub(super) const REQUEST_MEMORY: &str = "request_memory";
 /// The share of the budget for the log's entry cache, which serves lagging followers.
 const CACHE_DIVISOR: u64 = 8;
 /// The entry cache keeps this share and this size when it yields memory to the memtables.

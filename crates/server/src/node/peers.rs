@@ -11,6 +11,7 @@ use anabranch_cluster::{
     PeerServer, PeerServices, Peers, Role, ViewWatch,
 };
 use anabranch_memory::MemoryBudget;
+use anabranch_operations::PeerHealth;
 use anabranch_runtime::{Env, OnFailure, TaskGroup};
 use anabranch_types::NodeId;
 use anabranch_types::{Monotonic, Timestamp};
@@ -28,6 +29,20 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) struct PeerTransport {
     options: PeerOptions,
     tls: Option<PeerTls>,
+}
+
+impl PeerHealth for PeerTransport {
+    fn certificate_expiry(&self) -> Option<Timestamp> {
+        self.tls.as_ref()?.expiry()
+    }
+
+    fn address(&self) -> &str {
+        &self.options.listens_at
+    }
+
+    fn dns_fault(&self, now: Monotonic) -> Option<String> {
+        self.options.names.fault(now)
+    }
 }
 
 impl PeerTransport {
@@ -58,19 +73,6 @@ impl PeerTransport {
         if let Some(tls) = &self.tls {
             tls.follow_level(view);
         }
-    }
-
-    pub(super) fn certificate_expiry(&self) -> Option<Timestamp> {
-        self.tls.as_ref()?.expiry()
-    }
-
-    /// The address that this node advertises.
-    pub(super) fn address(&self) -> &str {
-        &self.options.listens_at
-    }
-
-    pub(super) fn dns_fault(&self, now: Monotonic) -> Option<String> {
-        self.options.names.fault(now)
     }
 
     /// Sets the epochs of the data directory, once it has its final identity.

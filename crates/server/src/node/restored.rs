@@ -2,9 +2,9 @@
 
 use super::error::StartError;
 use super::roles::Roles;
-use crate::health::Health;
 use anabranch_backup::RestoredMark;
 use anabranch_cluster::{GroupReport, Hold};
+use anabranch_operations::Health;
 use anabranch_runtime::OnFailure;
 use std::path::PathBuf;
 use std::time::Duration;

@@ -1,29 +1,27 @@
 //! Connects the node's storage and metadata roles to each other and to the other nodes.
 
-use super::admin::{NodeOperations, RecoveryParts, Reporter};
 use super::erasure::Eraser;
 use super::error::StartError;
 use super::groups::NodeFiles;
 use super::machine;
-use super::monitor::{Monitor, Readiness, Surveyor};
 use super::peers::PeerNet;
-use super::upgrade::Upgrade;
 use crate::config::{NodeConfig, ShardLimits};
 use crate::data_dir::Identity;
-use anabranch_backup::BackupService;
+use anabranch_backup::{BackupService, RestoredMark};
 use anabranch_catalog::{DescribeNode, FEATURE_LEVEL, LabelNode, NodeLimits, SetNodeLimits};
 use anabranch_cluster::{JoinNode, MetadataNode, MetadataRouter, Router, StorageNode, ViewWatch, reconcile_members};
 use anabranch_gateway::{AuthorizedGateway, Gateway};
 use anabranch_kms::Kms;
-use anabranch_metadata::{Joining, Metadata, MetadataService, announce_label, announce_limits};
+use anabranch_metadata::{
+    CatalogRecoverer, CatalogStore, Joining, Metadata, MetadataService, announce_label, announce_limits,
+};
+use anabranch_operations::{
+    Monitor, NodeOperations, Readiness, RecoveryParts, ReplicaStart, Reporter, Surveyor, Upgrade,
+};
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_storage::{Hosting, HostingError, Storage};
-use futures::future::{BoxFuture, FutureExt, Shared, TryFutureExt};
+use futures::future::{FutureExt, TryFutureExt};
 use std::sync::Arc;
-
-/// The start of the data groups' replicas. Below the floor of the feature level, only a recovery awaits it, so that an
-/// older build can still open them.
-pub(super) type ReplicaStart = Shared<BoxFuture<'static, Result<(), Arc<HostingError>>>>;
 
 /// This node's roles, and the routers that reach data groups and the catalog, whichever node leads them.
 #[derive(Clone)]
@@ -120,6 +118,26 @@ impl Roles {
         let is_alone = self.own_metadata.group().is_alone().await;
         announce_limits(self.metadata.clone(), limits, self.view.clone(), is_alone, env).await;
         Ok(())
+    }
+
+    pub fn recovery(
+        &self,
+        store: CatalogStore,
+        mark: Option<RestoredMark>,
+        replicas: ReplicaStart,
+        feature_level: u16,
+    ) -> RecoveryParts {
+        RecoveryParts {
+            catalog: CatalogRecoverer { node: self.identity.node, metadata: self.own_metadata.clone(), store },
+            peers: Arc::clone(&self.net.known),
+            turn: Arc::default(),
+            links: self.net.links.clone(),
+            hold: self.net.options.hold.clone(),
+            storage: Arc::clone(&self.storage),
+            replicas,
+            mark: Arc::new(mark.into()),
+            feature_level,
+        }
     }
 
     /// Returns the implementation of the admin operations.

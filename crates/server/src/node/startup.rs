@@ -1,12 +1,10 @@
 //! The steps of a node's start.
 
-use super::admin::{RecoveryParts, Reporter, node_profile};
 use super::clock::StoredClock;
 use super::groups::{self, NodeFiles, Stores};
 use super::peers::PeerNet;
 use super::roles::Roles;
-use super::upgrade::{self, Upgrade, Wait};
-use super::vitals::VitalsWatch;
+use super::upgrade;
 use super::{Listeners, Node, StartError, disk_watch, join, keys, log, membership_watch, restored, streams, tier};
 use crate::config::{CallLimits, NodeConfig, ShardLimits};
 use crate::data_dir::DataDir;
@@ -18,6 +16,7 @@ use anabranch_gateway::{Gateway, GatewayOptions, MergeOptions};
 use anabranch_kms::Kms;
 use anabranch_metadata::{CatalogMachine, FirstNode, ListedPeers, Metadata};
 use anabranch_metric_store::MetricStore;
+use anabranch_operations::{RecoveryParts, Reporter, Upgrade, VitalsWatch};
 use anabranch_storage::{Storage, StorageOptions, Tier};
 use anabranch_walog::Walog;
 use futures::future::maybe_done;
@@ -50,7 +49,7 @@ impl Startup<'_> {
         self.node.transport.options().hold.set(mark.is_some());
 
         let clock = StoredClock::read(directory, &work);
-        let wait = Wait::open(config, directory).await;
+        let wait = upgrade::open_wait(config, directory).await;
         let mut files = self.open_files().await?;
         let catalog = groups::open_catalog(&files.stores, &files.log, config.feature_level).await?;
         let catalog_store = self.node.catalog_store.insert(catalog.store()).clone();
@@ -80,11 +79,11 @@ impl Startup<'_> {
         clock.keep(&roles.view, &work);
         membership_watch::watch(&roles, config, directory, &self.node.health, self.node.frontends.calls());
 
-        let upgrade = Upgrade::new(config, bound, wait, &roles, self.node.frontends.implicit_operators())?;
+        let upgrade = upgrade::prepare(config, bound, wait, &roles, self.node.frontends.implicit_operators())?;
         roles.announce(config, &upgrade).await?;
         let log = files.log.clone();
         let replicas = roles.host(files);
-        let recovery = RecoveryParts::new(&roles, catalog_store, mark, replicas.clone(), config.feature_level);
+        let recovery = roles.recovery(catalog_store, mark, replicas.clone(), config.feature_level);
         let mut admin = pin!(maybe_done(self.serve_admin(&roles, Arc::clone(&upgrade), recovery, metrics, &log)));
         if roles.view.load().is_below_floor() {
             // Without a majority, only `group recover` gets the cluster there.
@@ -252,9 +251,14 @@ impl Startup<'_> {
         let gateway = self.gateway(roles, kms, metrics);
         let Node { frontends, health, .. } = &*self.node;
         let reporter = Arc::new(Reporter {
-            identity: roles.identity,
-            bound: self.bound,
-            profile: node_profile(self.config, self.bound),
+            cluster: roles.identity.cluster,
+            node: roles.identity.node,
+            listens_at: self.bound.plain,
+            profile: anabranch_cluster::NodeProfile {
+                version: env!("CARGO_PKG_VERSION").to_owned(),
+                tls_address: self.bound.tls.map(|address| address.to_string()),
+                requires_tls: self.config.require_tls,
+            },
             metadata: roles.own_metadata.clone(),
             storage: Arc::clone(&roles.storage),
             router: roles.router.clone(),
@@ -269,7 +273,7 @@ impl Startup<'_> {
         let operations = roles.operations(self.config, &reporter.upgrade, recovery, gateway.clone());
         roles.net.served.recovery.started(Arc::new(operations.clone()));
         frontends.set_operations(operations, Arc::clone(&reporter));
-        VitalsWatch::start(&reporter, log, frontends.users_file(self.config), self.node.transport.clone());
+        VitalsWatch::start(&reporter, log, frontends.users_file(self.config), Box::new(self.node.transport.clone()));
         (gateway, Arc::clone(kms), reporter)
     }
 

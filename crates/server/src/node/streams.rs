@@ -2,9 +2,9 @@
 
 use super::error::StartError;
 use crate::config::NodeConfig;
-use crate::health::Health;
 use anabranch_catalog::ShardMap;
 use anabranch_cluster::{Cause, CreateStreamReply, MetadataNode, NodeError, ViewWatch};
+use anabranch_operations::Health;
 use anabranch_runtime::Env;
 use anabranch_types::{AccountId, RequestId};
 use std::time::Duration;

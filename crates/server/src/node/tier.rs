@@ -44,20 +44,3 @@ pub(super) async fn wait_for_default(config: &NodeConfig, node: NodeId, storage:
         let _ = tokio::time::timeout(ANNOUNCE_WAIT, tier.surveyed()).await;
     }
 }
-
-/// What `node` may do with the tier and why it fails, if it has or needs one.
-pub(super) fn condition(storage: &Storage, node: NodeId, map: &ShardMap) -> (Option<TierAccess>, Option<String>) {
-    if let Some(tier) = storage.own_tier() {
-        return (Some(tier.access()), tier.fault());
-    }
-    let stores_records = map.node(node).is_some_and(|own| own.roles.has(NodeRole::Storage));
-    let needed = map.tier().filter(|_| stores_records && storage.needs_tier(map));
-    let fault = needed.map(|tier| {
-        format!(
-            "its configuration has none, but streams are tiered to {}. Restore the [tier] settings, or run `anabranch \
-             stream retention STREAM --local off` for each and trim its records in the tier",
-            tier.location
-        )
-    });
-    (needed.map(|_| TierAccess::Failing), fault)
-}

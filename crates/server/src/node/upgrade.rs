@@ -1,13 +1,4 @@
-//! Keeps the cluster at its feature level after an upgrade, so that the older build can return
-//! (docs/internals/design/upgrades.md).
-//!
-//! The catalog raises its level to the lowest that the nodes announce. An upgraded node therefore announces the
-//! cluster's level, until the wait ends or an operator finishes the upgrade. Each node announces only for itself.
-
-mod builds;
-mod floor;
-mod obstacles;
-mod wait;
+//! Gives an upgrade the node's settings and files.
 
 use super::error::StartError;
 use super::join;
@@ -15,26 +6,37 @@ use super::roles::Roles;
 use crate::config::{NodeConfig, SettingFiles};
 use crate::data_dir::{DataDir, Identity};
 use crate::listeners::Bound;
-use crate::operations::OperationError;
-use anabranch_admin_api::UpgradeStatus;
-use anabranch_catalog::{Node, PEER_ENCRYPTION_LEVEL, UPGRADE_ADVICE, UpdateNode, Zone};
-use anabranch_cluster::{
-    MetadataNode, MetadataRouter, NodeError, PeerLinks, Role, UpgradeCall, UpgradeNode, UpgradeReport, ViewWatch,
-    propose,
-};
-use anabranch_metadata::{NotAMember, announce};
+use anabranch_catalog::{PEER_ENCRYPTION_LEVEL, UpdateNode};
+use anabranch_cluster::ViewWatch;
+use anabranch_operations::{ImplicitOperators, Upgrade, UpgradeSettings, Wait};
 use anabranch_runtime::{Env, OnFailure, blocking};
-use builds::Builds;
-pub use floor::OlderNode;
-use futures::future::{BoxFuture, join_all};
-pub(super) use obstacles::ImplicitOperators;
-use parking_lot::Mutex;
 use std::sync::Arc;
-use std::time::Duration;
-pub(super) use wait::Wait;
 
-/// How long a node may take to respond, including its announcement.
-const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+/// Call it before the directory is marked as bootstrapped, which is how it recognizes a new node.
+pub(super) async fn open_wait(config: &NodeConfig, directory: &DataDir) -> Wait {
+    let (file, saved) = directory.wait_file(config.feature_level);
+    Wait::open(config.upgrade_wait, file, saved, !directory.is_bootstrapped()).await
+}
+
+pub(super) fn prepare(
+    config: &NodeConfig,
+    bound: Bound,
+    wait: Wait,
+    roles: &Roles,
+    implicit_operators: ImplicitOperators,
+) -> Result<Arc<Upgrade>, StartError> {
+    let Roles { identity: Identity { node, incarnation, .. }, view, metadata, net, env, .. } = roles.clone();
+    let addresses = join::addresses(config, bound)?;
+    let files = SettingFiles::of(config);
+    let settings = UpgradeSettings {
+        update: UpdateNode { node, incarnation, addresses, feature_level: config.feature_level },
+        wait,
+        rollback_warnings: Arc::new(move || files.rollback_warnings()),
+        encrypts: config.secret.is_some() && config.encrypts_peers,
+        implicit_operators,
+    };
+    Ok(Arc::new(Upgrade::new(settings, view, metadata, net.links, env)))
+}
 
 /// Marks `directory` once the cluster rejects plaintext. An older build could not reach that cluster to be told that it
 /// is too old, and would blame the network.
@@ -47,177 +49,4 @@ pub(super) fn exclude_older_builds(directory: &DataDir, view: ViewWatch, env: &E
             tracing::warn!(%error, "cannot update the directory's format; the next start will retry");
         }
     });
-}
-
-/// This node's part in an upgrade.
-pub(super) struct Upgrade {
-    /// Announces the level of this build.
-    update: UpdateNode,
-    wait: Wait,
-    files: SettingFiles,
-    /// Whether this node will reject plaintext from its peers.
-    encrypts: bool,
-    implicit_operators: ImplicitOperators,
-    /// This node's own.
-    obstacles: Mutex<Vec<String>>,
-    view: ViewWatch,
-    metadata: MetadataRouter,
-    links: PeerLinks,
-    env: Env,
-    /// The newest reports.
-    builds: Mutex<Builds>,
-    warnings: Mutex<Vec<String>>,
-}
-
-impl Upgrade {
-    pub fn new(
-        config: &NodeConfig,
-        bound: Bound,
-        wait: Wait,
-        roles: &Roles,
-        implicit_operators: ImplicitOperators,
-    ) -> Result<Arc<Self>, StartError> {
-        let Roles { identity, view, metadata, net, env, .. } = roles;
-        let Identity { node, incarnation, .. } = *identity;
-        let addresses = join::addresses(config, bound)?;
-        let own = wait.report(config.feature_level, Vec::new());
-        let reports =
-            view.load().map.nodes().map(|known| (known.id, (known.id == node).then(|| own.clone()))).collect();
-        Ok(Arc::new(Upgrade {
-            update: UpdateNode { node, incarnation, addresses, feature_level: config.feature_level },
-            wait,
-            files: SettingFiles::of(config),
-            encrypts: config.secret.is_some() && config.encrypts_peers,
-            implicit_operators,
-            obstacles: Mutex::default(),
-            view: view.clone(),
-            metadata: metadata.clone(),
-            links: net.links.clone(),
-            env: env.clone(),
-            builds: Mutex::new(Builds(reports)),
-            warnings: Mutex::default(),
-        }))
-    }
-
-    /// Records this node in the catalog, and then starts the wait.
-    ///
-    /// # Errors
-    /// [`NotAMember`] if the catalog rejects the node.
-    pub async fn announce(self: Arc<Self>, zone: Zone, served: Role<dyn UpgradeNode>) -> Result<(), NotAMember> {
-        let build = self.update.feature_level;
-        let mut update = self.update.clone();
-        // A peer that is still down could hide an obstacle, so such a finish waits until all nodes respond.
-        if !self.wait.length.is_zero() || !self.unchecked_peers().is_empty() || self.check_obstacles().await {
-            update.feature_level = build.min(self.view.load().feature_level);
-        }
-        while let Err(rejection) = announce(&self.metadata, update.clone(), zone.clone(), &self.env).await {
-            // The view was stale. Each attempt has a higher level, up to the build's.
-            let cluster = rejection.cluster_level().filter(|_| update.feature_level < build).ok_or(rejection)?;
-            update.feature_level = build.min(cluster);
-        }
-        // The announcement above would undo an earlier request to finish.
-        served.started(Arc::clone(&self) as _);
-        self.start_waiting();
-        Ok(())
-    }
-
-    fn is_pending(&self) -> bool {
-        self.view.load().feature_level < self.update.feature_level
-    }
-
-    pub fn status(&self) -> Option<UpgradeStatus> {
-        let builds = self.builds.lock();
-        (self.is_pending() && !self.view.load().is_below_floor()).then(|| UpgradeStatus {
-            feature_level: builds.target(),
-            remaining_seconds: builds.remaining().as_secs(),
-            older_nodes: builds.older(),
-            down_nodes: builds.down(),
-            warnings: self.warnings.lock().clone(),
-            obstacles: builds.obstacles(),
-        })
-    }
-
-    /// The level of the build of `node`. The catalog has a lower one during the wait.
-    pub fn build_level(&self, node: &Node) -> u16 {
-        let reported = self.builds.lock().0.get(&node.id).and_then(|report| Some(report.as_ref()?.feature_level));
-        reported.filter(|_| self.is_pending()).unwrap_or(node.feature_level)
-    }
-
-    /// Lets every node announce its build, and returns the cluster's level. The level rises with the last
-    /// announcement, so an attempt that ends before it leaves a rollback possible.
-    pub async fn finish(&self) -> Result<u16, OperationError> {
-        let builds = self.call_all(UpgradeCall::Report).await;
-        let target = builds.target();
-        if self.view.load().feature_level >= target {
-            return Ok(self.view.load().feature_level);
-        }
-        if let Some(node) = builds.older().first() {
-            return Err(OperationError::Rejected(format!("node {node} runs an older build: {UPGRADE_ADVICE}")));
-        }
-        if let Some(node) = builds.down().first() {
-            return Err(OperationError::Rejected(format!(
-                "node {node} does not respond, so its build is unknown: start it, or decommission it and wait until \
-                 `anabranch node ls` no longer lists it"
-            )));
-        }
-        if let obstacles @ [_, ..] = &builds.obstacles()[..] {
-            return Err(OperationError::Rejected(obstacles.join("; ")));
-        }
-
-        self.call_all(UpgradeCall::Finish).await;
-        if self.view.wait_within(CALL_TIMEOUT, |view| view.feature_level >= target).await.is_none() {
-            let reason = "not every node has confirmed the upgrade: see `anabranch health`, and run the command again";
-            return Err(OperationError::Unavailable(reason.to_owned()));
-        }
-        // Repeating the call updates each node's view, so that all accept new features when the command returns.
-        self.call_all(UpgradeCall::Finish).await;
-        Ok(target)
-    }
-
-    fn has_announced_build(&self) -> bool {
-        let view = self.view.load();
-        view.map.node(self.update.node).is_some_and(|node| node.feature_level > view.feature_level)
-    }
-
-    /// Announces the cluster's level again after a finish that failed halfway. Otherwise the removal of the node that
-    /// missed it would raise the level. The catalog rejects this if the level has risen meanwhile.
-    async fn withdraw(&self) {
-        let update = UpdateNode { feature_level: self.view.load().feature_level, ..self.update.clone() };
-        match propose(&self.metadata, &update).await {
-            Ok(Ok(_)) => tracing::info!("not every node has confirmed the upgrade, so its wait continues"),
-            outcome => tracing::debug!(?outcome, "cannot withdraw the announcement of this build"),
-        }
-    }
-
-    async fn call_all(&self, call: UpgradeCall) -> Builds {
-        let view = self.view.load();
-        let calls: Vec<_> = view.map.nodes().map(|node| self.call(node, call)).collect();
-        let reports = join_all(calls).await;
-        Builds(view.map.nodes().map(|node| node.id).zip(reports).collect())
-    }
-
-    async fn call(&self, node: &Node, call: UpgradeCall) -> Option<UpgradeReport> {
-        let response = async {
-            if node.id == self.update.node {
-                return self.upgrade(call).await;
-            }
-            // A build without the call is older than any other.
-            Ok(self.links.metadata(node.id).upgrade(call).await?.unwrap_or_default())
-        };
-        let report = tokio::time::timeout(CALL_TIMEOUT, response).await.ok()?;
-        report.inspect_err(|error| tracing::debug!(node = %node.id, ?call, %error, "an upgrade call failed")).ok()
-    }
-}
-
-impl UpgradeNode for Upgrade {
-    fn upgrade(&self, call: UpgradeCall) -> BoxFuture<'_, Result<UpgradeReport, NodeError>> {
-        Box::pin(async move {
-            if call == UpgradeCall::Finish && self.is_pending() && !self.check_obstacles().await {
-                let outcome = propose(&self.metadata, &self.update).await?;
-                outcome.map_err(NodeError::unavailable)?;
-                self.metadata.version().await?;
-            }
-            Ok(self.wait.report(self.update.feature_level, self.obstacles.lock().clone()))
-        })
-    }
 }

@@ -1,9 +1,9 @@
 use super::*;
-use crate::health::{Health, Phase};
 use anabranch_admin_api::{
     ClockPlan, ClusterHealth, Comparison, ErrorBody, GroupStatus, HotShards, NodeList, NodeState, Split, SplitGroup,
     SplitState, UpgradeFinished,
 };
+use anabranch_operations::{Health, Phase};
 use anabranch_runtime::Env;
 use anabranch_types::Timestamp;
 use parking_lot::Mutex;

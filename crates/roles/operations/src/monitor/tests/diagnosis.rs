@@ -1,5 +1,5 @@
 use super::{GROUP, catalog, survey};
-use crate::node::monitor::Diagnosis;
+use crate::monitor::Diagnosis;
 use anabranch_catalog::{Command, CreateCoordinationGroup, ShardMap};
 use anabranch_cluster::{LargePackets, NodeVitals, PeerPath};
 use anabranch_types::NodeId;

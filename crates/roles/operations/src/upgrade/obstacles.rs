@@ -10,7 +10,7 @@ use std::sync::Arc;
 const LISTED_MAX: usize = 3;
 
 /// Returns the names of the users that have neither `policies` nor `operator`.
-pub(in crate::node) type ImplicitOperators = Box<dyn Fn() -> Vec<Arc<str>> + Send + Sync>;
+pub type ImplicitOperators = Box<dyn Fn() -> Vec<Arc<str>> + Send + Sync>;
 
 impl Upgrade {
     fn would_reach(&self, level: u16) -> bool {

@@ -1,8 +1,6 @@
 //! Counts the uptime of an upgrade, and finishes the upgrade when it is due.
 
-use super::{CALL_TIMEOUT, Upgrade};
-use crate::config::NodeConfig;
-use crate::data_dir::{DataDir, WaitFile};
+use super::{CALL_TIMEOUT, Upgrade, WaitFile};
 use anabranch_cluster::{UpgradeCall, UpgradeNode, UpgradeReport};
 use anabranch_runtime::OnFailure;
 use parking_lot::Mutex;
@@ -18,18 +16,17 @@ const ROUND_MAX: Duration = Duration::from_secs(5);
 const SAVE_EVERY: Duration = Duration::from_secs(60);
 
 /// This node's configured wait, and its count.
-pub(in crate::node) struct Wait {
+pub struct Wait {
     pub(super) length: Duration,
     waited: Mutex<Option<Duration>>,
     file: WaitFile,
 }
 
 impl Wait {
-    /// Call it before the directory is marked as bootstrapped, which is how it recognizes a new node.
-    pub async fn open(config: &NodeConfig, directory: &DataDir) -> Self {
-        let (file, saved) = WaitFile::open(directory, config.feature_level);
-        let waited = directory.is_bootstrapped().then(|| saved.unwrap_or_default());
-        let wait = Wait { length: config.upgrade_wait, waited: Mutex::new(waited), file };
+    /// `saved` is the count that `file` had. A new node has none, and adopts that of its cluster.
+    pub async fn open(length: Duration, file: WaitFile, saved: Option<Duration>, is_new_node: bool) -> Self {
+        let waited = (!is_new_node).then(|| saved.unwrap_or_default());
+        let wait = Wait { length, waited: Mutex::new(waited), file };
         // The count must name this start, or a crash would look like a rollback.
         if saved.is_some() {
             wait.save().await;
@@ -104,8 +101,8 @@ impl Upgrade {
 
     /// Publishes the settings that prevent a rollback, and logs the new ones.
     async fn check_settings(&self) {
-        let files = self.files.clone();
-        let Ok(warnings) = spawn_blocking(move || files.rollback_warnings()).await else { return };
+        let read = Arc::clone(&self.rollback_warnings);
+        let Ok(warnings) = spawn_blocking(move || read()).await else { return };
         let mut known = self.warnings.lock();
         for warning in warnings.iter().filter(|warning| !known.contains(warning)) {
             tracing::warn!("{warning}");

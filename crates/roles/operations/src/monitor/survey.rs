@@ -24,14 +24,14 @@ const FEW_REPLICAS_REMEDY: &str = "wait for the replicas to be copied. If this l
                                    docs/operations/runbook.md#anabranchgroupunderreplicated";
 
 #[derive(Clone)]
-pub(in crate::node) struct Surveyor {
+pub struct Surveyor {
     pub view: ViewWatch,
     pub router: Router,
     pub metadata: MetadataRouter,
 }
 
 /// The cluster at one moment, as one node sees it.
-pub(in crate::node) struct Survey {
+pub struct Survey {
     /// This node's catalog, after the responses arrived.
     pub map: Arc<ShardMap>,
     /// The replicas of each node that responded, except those of the catalog.

@@ -1,17 +1,16 @@
 //! The calls between nodes for `anabranch group recover`.
 
 use super::NodeOperations;
-use crate::node::monitor::Survey;
-use crate::node::roles::{ReplicaStart, Roles};
+use crate::monitor::Survey;
 use crate::operations::OperationError;
 use anabranch_admin_api::{RecoverGroups, RecoveryStatus};
 use anabranch_backup::RestoredMark;
 use anabranch_cluster::{Hold, KnownPeers, NodeError, PeerLinks, RecoveryNode, Survivor};
-use anabranch_metadata::{CatalogRecoverer, CatalogStore, RecoveryRejected};
-use anabranch_storage::Storage;
+use anabranch_metadata::{CatalogRecoverer, RecoveryRejected};
+use anabranch_storage::{HostingError, Storage};
 use anabranch_types::NodeId;
 use bytes::Bytes;
-use futures::future::{BoxFuture, join, join_all};
+use futures::future::{BoxFuture, Shared, join, join_all};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -26,40 +25,22 @@ const MARKS_TIMEOUT: Duration = Duration::from_secs(1);
 /// An outage of the store must not prevent a recovery.
 const TIER_TIMEOUT: Duration = Duration::from_secs(5);
 
-#[derive(Clone)]
-pub(in crate::node) struct RecoveryParts {
-    pub(super) catalog: CatalogRecoverer,
-    pub(super) peers: Arc<KnownPeers>,
-    /// Held while this node plans or begins a recovery of the catalog.
-    pub(super) turn: Arc<tokio::sync::Mutex<()>>,
-    links: PeerLinks,
-    hold: Hold,
-    storage: Arc<Storage>,
-    replicas: ReplicaStart,
-    mark: Arc<Mutex<Option<RestoredMark>>>,
-    feature_level: u16,
-}
+/// The start of the data groups' replicas. Below the floor of the feature level, only a recovery awaits it, so that an
+/// older build can still open them.
+pub type ReplicaStart = Shared<BoxFuture<'static, Result<(), Arc<HostingError>>>>;
 
-impl RecoveryParts {
-    pub fn new(
-        roles: &Roles,
-        store: CatalogStore,
-        mark: Option<RestoredMark>,
-        replicas: ReplicaStart,
-        feature_level: u16,
-    ) -> Self {
-        RecoveryParts {
-            catalog: CatalogRecoverer { node: roles.identity.node, metadata: roles.own_metadata.clone(), store },
-            peers: Arc::clone(&roles.net.known),
-            turn: Arc::default(),
-            links: roles.net.links.clone(),
-            hold: roles.net.options.hold.clone(),
-            storage: Arc::clone(&roles.storage),
-            replicas,
-            mark: Arc::new(Mutex::new(mark)),
-            feature_level,
-        }
-    }
+#[derive(Clone)]
+pub struct RecoveryParts {
+    pub catalog: CatalogRecoverer,
+    pub peers: Arc<KnownPeers>,
+    /// Held while this node plans or begins a recovery of the catalog.
+    pub turn: Arc<tokio::sync::Mutex<()>>,
+    pub links: PeerLinks,
+    pub hold: Hold,
+    pub storage: Arc<Storage>,
+    pub replicas: ReplicaStart,
+    pub mark: Arc<Mutex<Option<RestoredMark>>>,
+    pub feature_level: u16,
 }
 
 /// Calls and replies are JSON, like the documents that they carry.

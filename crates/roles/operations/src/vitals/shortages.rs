@@ -1,7 +1,7 @@
 //! Reports the pools that are short to the metrics, the log and `health`, and names their largest holders.
 
+use crate::REQUEST_MEMORY;
 use crate::metrics;
-use crate::node::memory::REQUEST_MEMORY;
 use anabranch_catalog::ShardMap;
 use anabranch_cluster::PoolShortage;
 use anabranch_runtime::{Holding, PoolReport, PoolUnit, PressureKind};

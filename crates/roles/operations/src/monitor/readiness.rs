@@ -11,7 +11,7 @@ use std::time::Duration;
 const BEHIND_MAX: Duration = Duration::from_secs(3);
 
 /// The readiness check of one start.
-pub(in crate::node) struct Readiness {
+pub struct Readiness {
     this: NodeId,
     listed: ListedPeers,
     /// The index that each replica must apply, and when its leader reported it.

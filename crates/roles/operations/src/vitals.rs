@@ -6,18 +6,17 @@ mod notices;
 mod shortages;
 mod stalls;
 
-use super::admin::Reporter;
-use super::memory::REQUEST_MEMORY;
-use super::monitor::Diagnosis;
-use super::peers::PeerTransport;
+use crate::REQUEST_MEMORY;
+use crate::admin::Reporter;
 use crate::health::Health;
 use crate::metrics;
-use anabranch_catalog::ShardMap;
-use anabranch_cluster::{NodeCondition, NodeProfile, UsersFileState};
+use crate::monitor::Diagnosis;
+use anabranch_catalog::{NodeRole, ShardMap};
+use anabranch_cluster::{NodeCondition, NodeProfile, TierAccess, UsersFileState};
 use anabranch_metadata::Metadata;
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_storage::Storage;
-use anabranch_types::{GroupId, Monotonic, NodeId};
+use anabranch_types::{GroupId, Monotonic, NodeId, Timestamp};
 use anabranch_walog::Walog;
 use disk_speed::DiskSpeed;
 use divergence::Comparer;
@@ -39,9 +38,17 @@ const WITHDRAWN: &str = "the other nodes cannot connect to this node, or its pat
 const WITHDRAWAL_MIN: Duration = Duration::from_secs(10);
 
 /// Returns the state of the users file at a monotonic time.
-pub(super) type UsersFileProbe = Box<dyn Fn(Monotonic) -> Option<UsersFileState> + Send + Sync>;
+pub type UsersFileProbe = Box<dyn Fn(Monotonic) -> Option<UsersFileState> + Send + Sync>;
 
-pub(super) struct VitalsWatch {
+/// What the transport between nodes knows of its own condition.
+pub trait PeerHealth: Send + Sync {
+    /// The address that this node advertises.
+    fn address(&self) -> &str;
+    fn certificate_expiry(&self) -> Option<Timestamp>;
+    fn dns_fault(&self, now: Monotonic) -> Option<String>;
+}
+
+pub struct VitalsWatch {
     this: NodeId,
     log: Walog,
     metadata: Metadata,
@@ -49,15 +56,15 @@ pub(super) struct VitalsWatch {
     health: Health,
     diverged: Arc<Mutex<BTreeSet<(GroupId, NodeId)>>>,
     users_file: UsersFileProbe,
-    transport: PeerTransport,
+    transport: Box<dyn PeerHealth>,
     profile: NodeProfile,
 }
 
 impl VitalsWatch {
     /// Watches `node` until it stops.
-    pub fn start(node: &Reporter, log: &Walog, users_file: UsersFileProbe, transport: PeerTransport) {
+    pub fn start(node: &Reporter, log: &Walog, users_file: UsersFileProbe, transport: Box<dyn PeerHealth>) {
         let comparer = Comparer {
-            this: node.identity.node,
+            this: node.node,
             view: node.metadata.view().clone(),
             storage: Arc::clone(&node.storage),
             router: node.router.clone(),
@@ -65,7 +72,7 @@ impl VitalsWatch {
             env: node.env.clone(),
         };
         let watch = VitalsWatch {
-            this: node.identity.node,
+            this: node.node,
             log: log.clone(),
             metadata: node.metadata.clone(),
             storage: Arc::clone(&node.storage),
@@ -93,7 +100,7 @@ impl VitalsWatch {
             let hosted = map.groups().filter_map(|group| Some(self.storage.hosted(group.id)?.group().status()));
             let positions = hosted.chain([self.metadata.group().status()]).map(Into::into);
             let tier = self.storage.own_tier();
-            let (tier_access, tier_fault) = super::tier::condition(&self.storage, self.this, &map);
+            let (tier_access, tier_fault) = tier_condition(&self.storage, self.this, &map);
             let shortages = pools.observe(&env.pools.report(), &map, now);
             // A withdrawn node could not announce a new address.
             let is_announced =
@@ -156,4 +163,21 @@ impl VitalsWatch {
         let members = groups.into_iter().flat_map(|group| group.members());
         members.map(|member| member.node).filter(|node| *node != self.this).collect()
     }
+}
+
+/// What `node` may do with the tier and why it fails, if it has or needs one.
+fn tier_condition(storage: &Storage, node: NodeId, map: &ShardMap) -> (Option<TierAccess>, Option<String>) {
+    if let Some(tier) = storage.own_tier() {
+        return (Some(tier.access()), tier.fault());
+    }
+    let stores_records = map.node(node).is_some_and(|own| own.roles.has(NodeRole::Storage));
+    let needed = map.tier().filter(|_| stores_records && storage.needs_tier(map));
+    let fault = needed.map(|tier| {
+        format!(
+            "its configuration has none, but streams are tiered to {}. Restore the [tier] settings, or run `anabranch \
+             stream retention STREAM --local off` for each and trim its records in the tier",
+            tier.location
+        )
+    });
+    (needed.map(|_| TierAccess::Failing), fault)
 }

@@ -14,8 +14,8 @@ mod survey;
 mod users_files;
 mod writes;
 
-pub(super) use diagnosis::Diagnosis;
-pub(super) use survey::{Survey, Surveyor};
+pub use diagnosis::Diagnosis;
+pub use survey::{Survey, Surveyor};
 
 use crate::health::Health;
 use crate::metrics;
@@ -25,7 +25,7 @@ use anabranch_metadata::MetadataService;
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_types::{GroupId, Monotonic, NodeId};
 use parking_lot::Mutex;
-pub(super) use readiness::Readiness;
+pub use readiness::Readiness;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,12 +42,12 @@ const REPORT_AFTER: Duration = Duration::from_secs(2);
 const PART: &str = "replicas";
 
 /// The nodes that the monitor considers down. Clones share them.
-pub(super) type DownNodes = Arc<Mutex<BTreeSet<NodeId>>>;
+pub type DownNodes = Arc<Mutex<BTreeSet<NodeId>>>;
 
 /// The repairs that the monitor saw last, one sentence each. Clones share them.
-pub(super) type Repairs = Arc<Mutex<Vec<String>>>;
+pub type Repairs = Arc<Mutex<Vec<String>>>;
 
-pub(super) struct Monitor {
+pub struct Monitor {
     pub this: NodeId,
     pub surveyor: Surveyor,
     pub service: MetadataService,

@@ -9,12 +9,12 @@ mod report;
 mod survivors;
 mod usage;
 
-pub(super) use report::{Reporter, node_profile};
-pub(super) use survivors::RecoveryParts;
+pub use report::Reporter;
+pub use survivors::{RecoveryParts, ReplicaStart};
 
-use super::monitor::{Survey, Surveyor};
-use super::upgrade::Upgrade;
+use crate::monitor::{Survey, Surveyor};
 use crate::operations::{OperationError, OperationFuture, Operations, ReplicaMove};
+use crate::upgrade::Upgrade;
 use anabranch_admin_api::{
     AppliedState, COMPARE_MAX, ClockPlan, ClusterHealth, Comparison, GroupStatus, HotShards, NodeEntry, NodeList,
     NodeState, RecoverGroups, RecoveryStatus, ReplicaEntry, ReplicaState, Split, SplitGroup, SplitState,
@@ -51,7 +51,7 @@ const _: () = assert!(
 
 /// Carries out operations through the catalog.
 #[derive(Clone)]
-pub(super) struct NodeOperations {
+pub struct NodeOperations {
     pub this: NodeId,
     pub view: ViewWatch,
     pub router: Router,

@@ -1,7 +1,7 @@
 //! Serves `anabranch group recover`.
 
 use super::NodeOperations;
-use crate::node::monitor::Survey;
+use crate::monitor::Survey;
 use crate::operations::OperationError;
 use anabranch_admin_api::{
     AffectedStream, DeadGroup, LastRecord, LostFolder, PlannedCatalog, RecoverGroups, RecoveredGroup, RecoveryPlan,

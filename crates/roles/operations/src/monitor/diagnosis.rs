@@ -23,7 +23,7 @@ const SLOW_PATH_REMEDY: &str = "check the network: see docs/operations/runbook.m
 const SLOW_DISK_REMEDY: &str = "check the disk: see docs/operations/disks.md#slow-disks";
 const TIER_REMEDY: &str = "see docs/operations/runbook.md#anabranchtierfailing";
 
-pub(in crate::node) struct Diagnosis<'a> {
+pub struct Diagnosis<'a> {
     pub(super) this: NodeId,
     pub(super) map: &'a ShardMap,
     /// The nodes that respond, including this one.

@@ -1,7 +1,7 @@
 //! Assembles the health report, for `anabranch health` and for the web console.
 
 use super::{NodeOperations, balancing};
-use crate::node::monitor::Diagnosis;
+use crate::monitor::Diagnosis;
 use anabranch_admin_api::{ClusterHealth, Finding, Names, Section, Writes};
 use anabranch_console::HealthSource;
 use futures::future::BoxFuture;

@@ -25,7 +25,7 @@ pub struct OlderNode {
 
 impl Upgrade {
     /// Waits for as long as the catalog lacks a majority.
-    pub(in crate::node) async fn reach_floor(&self) -> Result<(), OlderNode> {
+    pub async fn reach_floor(&self) -> Result<(), OlderNode> {
         let mut has_majority_since = None;
         while self.view.load().is_below_floor() {
             let builds = self.call_all(UpgradeCall::Report).await;

@@ -1,6 +1,6 @@
 //! The admin operations that any node offers for its cluster.
 //!
-//! `node/admin.rs` implements them, `endpoints/admin.rs` serves them, and `anabranch-cli` calls them. An operation only
+//! `admin.rs` implements them, the server's endpoints serve them, and `anabranch-cli` calls them. An operation only
 //! starts a change. Clients poll to follow its progress.
 
 use anabranch_admin_api::{

@@ -3,12 +3,9 @@
 use super::REPORT_TIMEOUT;
 use super::balancing::balancing;
 use super::usage::{gauge, render_metrics, stored_bytes, stream_entries};
-use crate::config::NodeConfig;
-use crate::data_dir::Identity;
 use crate::health::Health;
-use crate::listeners::Bound;
-use crate::node::monitor::{Diagnosis, DownNodes, Repairs};
-use crate::node::upgrade::Upgrade;
+use crate::monitor::{Diagnosis, DownNodes, Repairs};
+use crate::upgrade::Upgrade;
 use anabranch_admin_api::{GroupStatus, NodeEntry, NodeState, NodeStatus, ReplicaEntry, ReplicaState, ShardEntry};
 use anabranch_catalog::{NodeState::ScalingIn, ShardMap};
 use anabranch_cluster::{
@@ -17,16 +14,18 @@ use anabranch_cluster::{
 use anabranch_metadata::Metadata;
 use anabranch_runtime::Env;
 use anabranch_storage::Storage;
-use anabranch_types::NodeId;
+use anabranch_types::{ClusterId, NodeId};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 const ROUND_TRIP: &str = "anabranch_peer_round_trip_seconds";
 
-pub(in crate::node) struct Reporter {
-    pub identity: Identity,
-    pub bound: Bound,
+pub struct Reporter {
+    pub cluster: ClusterId,
+    pub node: NodeId,
+    /// The plaintext port.
+    pub listens_at: SocketAddr,
     pub profile: NodeProfile,
     pub metadata: Metadata,
     pub storage: Arc<Storage>,
@@ -62,20 +61,20 @@ impl Reporter {
         let view = self.metadata.view().load();
         let readiness = self.health.is_ready();
         let now = self.env.clock.monotonic();
-        let diagnosis = Diagnosis::new(self.identity.node, &view.map, self.metadata.vitals(), now);
-        let mut vitals = self.metadata.vitals().all(self.identity.node, now);
+        let diagnosis = Diagnosis::new(self.node, &view.map, self.metadata.vitals(), now);
+        let mut vitals = self.metadata.vitals().all(self.node, now);
         // The first request can precede the first evaluation.
-        vitals.entry(self.identity.node).or_default().condition.profile = Some(self.profile.clone());
+        vitals.entry(self.node).or_default().condition.profile = Some(self.profile.clone());
         let entry = |node: &anabranch_catalog::Node| {
             let entry = node_entry(node, &view.map, self.down.lock().contains(&node.id), usage.get(&node.id));
-            let entry = with_profile(entry, node, self.identity.node, &vitals);
+            let entry = with_profile(entry, node, self.node, &vitals);
             let entry = NodeEntry { feature_level: Some(self.upgrade.build_level(node)), ..entry };
-            if node.id != self.identity.node {
+            if node.id != self.node {
                 let micros = diagnosis.round_trip(node.id).and_then(|time| time.as_micros().try_into().ok());
                 return NodeEntry { round_trip_micros: micros, ..entry };
             }
             // The catalog can still have the port of the previous start.
-            let plain = std::iter::once(url("http", &self.bound.plain.to_string(), node));
+            let plain = std::iter::once(url("http", &self.listens_at.to_string(), node));
             let addresses = plain.chain(entry.addresses.iter().skip(1).cloned()).collect();
             // Only this process knows its pid.
             NodeEntry { pid: Some(std::process::id()), addresses, ..entry }
@@ -96,10 +95,10 @@ impl Reporter {
         }
         NodeStatus {
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            cluster: self.identity.cluster.to_string(),
+            cluster: self.cluster.to_string(),
             cluster_feature_level: Some(view.feature_level),
             upgrade: self.upgrade.status(),
-            node: self.identity.node.0,
+            node: self.node.0,
             ready: readiness.ok,
             reasons: readiness.reasons,
             uptime_seconds: self.env.clock.monotonic().since_start().as_secs(),
@@ -139,14 +138,6 @@ fn url(scheme: &str, address: &str, node: &anabranch_catalog::Node) -> String {
     match (address.parse::<SocketAddr>(), node.addresses.peer().rsplit_once(':')) {
         (Ok(bound), Some((host, _))) if bound.ip().is_unspecified() => format!("{scheme}://{host}:{}", bound.port()),
         _ => format!("{scheme}://{address}"),
-    }
-}
-
-pub(in crate::node) fn node_profile(config: &NodeConfig, bound: Bound) -> NodeProfile {
-    NodeProfile {
-        version: env!("CARGO_PKG_VERSION").to_owned(),
-        tls_address: bound.tls.map(|address| address.to_string()),
-        requires_tls: config.require_tls,
     }
 }
 

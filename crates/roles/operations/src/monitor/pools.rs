@@ -1,6 +1,6 @@
 //! Words the shortages of a node's shared pools.
 
-use crate::node::memory::REQUEST_MEMORY;
+use crate::REQUEST_MEMORY;
 use anabranch_admin_api::{Finding, Names, Writes};
 use anabranch_cluster::{NodeCondition, PoolShortage};
 use anabranch_types::NodeId;

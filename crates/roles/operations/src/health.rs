@@ -1,6 +1,6 @@
 //! The node's startup, readiness and liveness state.
 //!
-//! Components report their state here, and `endpoints.rs` serves it. Probes never contact peers or the disk.
+//! Components report their state here, and the server's endpoints serve it. Probes never contact peers or the disk.
 
 use anabranch_admin_api::ProbeResult;
 use parking_lot::Mutex;
@@ -24,7 +24,7 @@ pub enum Phase {
 pub struct Health {
     state: Arc<Mutex<State>>,
     /// Notified when the deployment wants this node back after its removal.
-    pub(crate) rejoin_requests: Arc<tokio::sync::Notify>,
+    pub rejoin_requests: Arc<tokio::sync::Notify>,
 }
 
 #[derive(Debug, Default)]
