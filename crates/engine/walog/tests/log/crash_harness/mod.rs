@@ -74,6 +74,8 @@ struct World {
     quarantined_groups: BTreeMap<GroupId, Arc<AtomicU64>>,
     /// Whether unknown groups were found quarantined.
     unknown_quarantined: bool,
+    /// Whether a corrupt header is a cause of the current quarantines.
+    has_lost_frames: bool,
     tally: Arc<Mutex<Tally>>,
     report: Report,
 }
@@ -145,6 +147,7 @@ impl World {
             flips: Flips::default(),
             quarantined_groups: BTreeMap::new(),
             unknown_quarantined: false,
+            has_lost_frames: false,
             tally: Arc::default(),
             report: Report::default(),
         }
@@ -350,6 +353,7 @@ impl World {
             survived.map_err(|problem| problem.at(format!("group {id}")))?;
         }
         self.report.quarantined += quarantined_groups.len() as u64;
+        self.has_lost_frames = !flips.only_bodies_of_groups() || (self.has_lost_frames && !quarantined.is_empty());
         self.unknown_quarantined = quarantined.iter().any(|quarantine| quarantine.group.is_none());
         self.replace(walog, driver, &quarantined_groups);
         Ok(())
@@ -372,7 +376,10 @@ impl World {
         let fresh_unknown =
             !self.unknown_quarantined && quarantined.iter().any(|quarantine| quarantine.group.is_none());
         let hit: Vec<GroupId> = flips.confirmed.iter().filter_map(|piece| piece.hit.group()).collect();
-        let explained = if flips.only_bodies_of_groups() {
+        // The last batch can be the roster that showed whose frames an earlier flip has destroyed.
+        let has_lost_evidence =
+            self.has_lost_frames && !flips.last.is_empty() && self.quarantined_groups.keys().any(expected);
+        let explained = if flips.only_bodies_of_groups() && !has_lost_evidence {
             !fresh_unknown && fresh.iter().all(|id| hit.contains(id))
         } else {
             true
