@@ -13,7 +13,7 @@ use anabranch_cluster::LEADER_CHECK_INTERVAL;
 use anabranch_coordination::{Query, Reply};
 use anabranch_lease::limits::LEASE_TIME_DEFAULT;
 use anabranch_lease::{Assignment, Position};
-use anabranch_memory::{Outflow, PAGE_BYTES_MIN};
+use anabranch_memory::Outflow;
 use anabranch_runtime::{MOMENT, OnFailure, STALLED_AFTER};
 use anabranch_service::{ApiError, ErrorCode, GroupEvent, GroupEvents, GroupStart, LeaseId, RequestContext, WorkerId};
 use anabranch_types::{Counter, Monotonic};
@@ -26,6 +26,8 @@ use tokio::sync::{Mutex, mpsc, watch};
 
 /// The bytes that all batches of one worker may hold together, unless that leaves a batch less than the minimum.
 const BATCHES_BYTES_MAX: u64 = 8 << 20;
+/// A replay of more shards than the tier's cache holds fetches a whole page for each batch.
+const BATCH_BYTES_MIN: u64 = 64 << 10;
 
 /// What the tasks of a session share.
 pub(super) struct Shared {
@@ -193,7 +195,7 @@ impl Session {
             self.heartbeat_at = Monotonic::ZERO;
         }
 
-        let share = (BATCHES_BYTES_MAX / assignment.leases.len().max(1) as u64).max(PAGE_BYTES_MIN as u64);
+        let share = (BATCHES_BYTES_MAX / assignment.leases.len().max(1) as u64).max(BATCH_BYTES_MIN);
         self.shared.batch_bytes_max.store(share.min(self.shared.gateway.options.event_bytes_max), Ordering::Relaxed);
 
         let assigned =
