@@ -1,7 +1,8 @@
 //! Splits a file into lines in bounded memory, so that the same text gives the same lines however it was saved.
 
 use anabranch_types::BOM;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
+use encoding_rs::{Decoder, DecoderResult, UTF_16BE, UTF_16LE};
 use memchr::{memchr, memrchr};
 use std::collections::VecDeque;
 use std::io::{self, BufRead, Read};
@@ -12,8 +13,7 @@ const FRAMING_BYTES: usize = 5;
 /// The lines of one input, without line endings and byte order marks. UTF-16 with a byte order mark becomes UTF-8.
 pub(crate) struct Lines<R> {
     input: io::Chain<io::Cursor<Vec<u8>>, R>,
-    /// Decodes a code unit, if the input is UTF-16.
-    utf16: Option<fn([u8; 2]) -> u16>,
+    utf16: Option<Utf16>,
     /// The size limit of a record, and that of the line that holds it.
     record_bytes_max: usize,
     pub bytes_max: usize,
@@ -40,15 +40,20 @@ impl<R: BufRead> Lines<R> {
     pub fn new(mut input: R, bytes_max: usize) -> io::Result<Self> {
         let mut head = Vec::new();
         input.by_ref().take(2).read_until(b'\n', &mut head)?;
-        let utf16: Option<fn([u8; 2]) -> u16> = match head[..] {
-            [0xff, 0xfe] => Some(u16::from_le_bytes),
-            [0xfe, 0xff] => Some(u16::from_be_bytes),
+        let encoding = match head[..] {
+            [0xff, 0xfe] => Some(UTF_16LE),
+            [0xfe, 0xff] => Some(UTF_16BE),
             [0x1f, 0x8b] => return Err(invalid("this is a gzip file; pipe it through zcat")),
             _ => None,
         };
         Ok(Lines {
             input: io::Cursor::new(head).chain(input),
-            utf16,
+            utf16: encoding.map(|it| Utf16 {
+                decoder: it.new_decoder_without_bom_handling(),
+                text: BytesMut::new(),
+                is_over: false,
+                is_malformed: false,
+            }),
             record_bytes_max: bytes_max,
             bytes_max,
             is_first: true,
@@ -63,8 +68,8 @@ impl<R: BufRead> Lines<R> {
             return Ok(Some(line));
         }
         let limit = self.bytes_max + FRAMING_BYTES + 1;
-        let mut line = match self.utf16 {
-            Some(decode) => self.read_utf16(decode, limit)?.into(),
+        let mut line = match &mut self.utf16 {
+            Some(utf16) => utf16.read_line(&mut self.input, limit)?,
             None => self.read_bytes(limit)?,
         };
         if line.is_empty() {
@@ -106,20 +111,40 @@ impl<R: BufRead> Lines<R> {
         self.input.by_ref().take(limit as u64).read_until(b'\n', &mut line)?;
         Ok(line.into())
     }
+}
 
-    fn read_utf16(&mut self, decode: fn([u8; 2]) -> u16, limit: usize) -> io::Result<Vec<u8>> {
-        let malformed = || invalid("the file starts like UTF-16, but is not valid UTF-16");
-        let mut units = Vec::new();
-        while units.last() != Some(&0x0a) && units.len() < limit && !self.input.fill_buf()?.is_empty() {
-            let mut unit = [0; 2];
-            self.input.read_exact(&mut unit).map_err(|_| malformed())?;
-            units.push(decode(unit));
+struct Utf16 {
+    decoder: Decoder,
+    /// Decoded, and not yet returned.
+    text: BytesMut,
+    is_over: bool,
+    /// Reported after the lines before the fault.
+    is_malformed: bool,
+}
+
+impl Utf16 {
+    fn read_line(&mut self, input: &mut impl BufRead, limit: usize) -> io::Result<Bytes> {
+        let mut searched = 0;
+        loop {
+            if let Some(end) = memchr(b'\n', &self.text[searched..]) {
+                return Ok(self.text.split_to(searched + end + 1).freeze());
+            }
+            searched = self.text.len();
+            if self.is_malformed {
+                return Err(invalid("the file starts like UTF-16, but is not valid UTF-16"));
+            }
+            if self.is_over || searched >= limit {
+                return Ok(self.text.split().freeze());
+            }
+
+            let raw = input.fill_buf()?;
+            self.is_over = raw.is_empty();
+            let mut text = String::with_capacity(2 * raw.len() + 8);
+            let (result, read) = self.decoder.decode_to_string_without_replacement(raw, &mut text, self.is_over);
+            input.consume(read);
+            self.text.extend_from_slice(text.as_bytes());
+            self.is_malformed = matches!(result, DecoderResult::Malformed(..));
         }
-        if units.len() == limit {
-            // The limit may have cut a surrogate pair. The line is too long in any case.
-            return Ok(String::from_utf16_lossy(&units).into_bytes());
-        }
-        String::from_utf16(&units).map(String::into_bytes).map_err(|_| malformed())
     }
 }
 

@@ -40,22 +40,14 @@ impl Encoding {
     /// Returns the text, and whether invalid units became U+FFFD. An incomplete last character is left for the next
     /// read, unless the input is `complete`.
     pub fn decode(self, raw: &[u8], complete: bool) -> (Cow<'_, [u8]>, bool) {
-        let unit = match self {
+        let mut decoder = match self {
             Encoding::Bytes => return (Cow::Borrowed(raw), false),
-            Encoding::Utf16Le => u16::from_le_bytes,
-            Encoding::Utf16Be => u16::from_be_bytes,
+            Encoding::Utf16Le => encoding_rs::UTF_16LE.new_decoder_without_bom_handling(),
+            Encoding::Utf16Be => encoding_rs::UTF_16BE.new_decoder_without_bom_handling(),
         };
-        const HIGH_SURROGATES: std::ops::Range<u16> = 0xd800..0xdc00;
-        let (pairs, odd) = raw.as_chunks();
-        let mut units: Vec<u16> = pairs.iter().copied().map(unit).collect();
-        if !complete {
-            units.pop_if(|last| HIGH_SURROGATES.contains(last));
-        } else if !odd.is_empty() {
-            units.push(HIGH_SURROGATES.start);
-        }
-        let text = String::from_utf16(&units);
-        let lossy = text.is_err();
-        (text.unwrap_or_else(|_| String::from_utf16_lossy(&units)).into_bytes().into(), lossy)
+        let mut text = String::with_capacity(decoder.max_utf8_buffer_length(raw.len()).expect("it is in memory"));
+        let (_, _, lossy) = decoder.decode_to_string(raw, &mut text, complete);
+        (text.into_bytes().into(), lossy)
     }
 
     /// The bytes that decoded `text` has in the file. A character counts with its first byte.
@@ -95,7 +87,9 @@ pub(super) fn split(
         let record = splitter.next(&mut cursor, rest, end);
         let consumed;
         (consumed, rest) = rest.split_at((cursor.offset - before) as usize);
-        offset = limit.min(offset + encoding.width(consumed));
+        // The end of a file can have one U+FFFD for three bytes.
+        offset =
+            if rest.is_empty() && end == End::Final { limit } else { limit.min(offset + encoding.width(consumed)) };
         let Some(record) = record else { break };
         let continues = position.unterminated;
         position.unterminated = !record.is_cut && !record.data.ends_with(b"\n");
