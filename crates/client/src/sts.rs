@@ -4,11 +4,11 @@ use crate::credentials::{Key, PAYLOAD_HASH};
 use crate::role::{AssumedRole, Source};
 use crate::{Credentials, Error, ErrorKind};
 use anabranch_sigv4::sha256_hex;
+use anabranch_types::read_small;
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, DATE};
 use http::{Request, Response};
 use std::fs::File;
-use std::io::Read;
 use std::time::{Duration, SystemTime};
 
 /// More than any token or response has.
@@ -18,7 +18,7 @@ pub(crate) fn request(assumed: &AssumedRole, host: &str, region: &str) -> Result
     let (action, token) = match &assumed.source {
         Source::Caller(_) => ("AssumeRole", None),
         Source::TokenFile(path) => {
-            let read = File::open(path).and_then(|file| std::io::read_to_string(file.take(BYTES_MAX as u64)));
+            let read = File::open(path).and_then(|file| std::io::read_to_string(&read_small(file, BYTES_MAX)?[..]));
             let read = read.map_err(|error| Error::new(ErrorKind::Config, format!("{}: {error}", path.display())));
             ("AssumeRoleWithWebIdentity", Some(read?))
         }

@@ -1,13 +1,14 @@
 //! A PEM file of certificate authorities, which an operator can replace while a client runs.
 
+use anabranch_types::read_small;
 use rustls::RootCertStore;
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-const BYTES_MAX: u64 = 4 << 20;
+const BYTES_MAX: usize = 4 << 20;
 
 /// Changes when a file is written or replaced.
 #[derive(Debug, PartialEq, Eq)]
@@ -28,8 +29,7 @@ impl Version {
 /// # Errors
 /// If the file is unreadable, or has no valid certificate.
 pub fn read_roots(path: &Path) -> io::Result<RootCertStore> {
-    let mut bytes = Vec::new();
-    File::open(path)?.take(BYTES_MAX).read_to_end(&mut bytes)?;
+    let bytes = read_small(File::open(path)?, BYTES_MAX)?;
     // Concatenated files can each have a byte order mark.
     let pem = String::from_utf8_lossy(&bytes).replace('\u{feff}', "");
 

@@ -1,6 +1,6 @@
 //! Domain types that are validated at construction: ids, names, ARNs, hash keys, sequence numbers and limits.
 //!
-//! A type belongs here only if two or more layers use it. Nothing here does I/O, reads a clock or knows a wire format.
+//! A type belongs here only if two or more layers use it. Nothing here opens a file, reads a clock or knows a wire format.
 //! Each file stands alone; [`SequenceNumber`] and [`limits`] are good places to start.
 
 mod aggregate;
@@ -19,6 +19,7 @@ mod monotonic;
 mod names;
 mod partition_key;
 mod queue_settings;
+mod reason;
 mod record_bytes;
 mod record_distribution;
 mod record_id;
@@ -26,6 +27,7 @@ mod sequence_number;
 mod shard_id;
 mod shard_limits;
 mod shard_metrics;
+mod small_file;
 mod stream_cap;
 mod stream_mode;
 mod tags;
@@ -51,6 +53,7 @@ pub use monotonic::Monotonic;
 pub use names::{ConsumerName, InvalidConsumerName, InvalidStreamName, StreamName};
 pub use partition_key::{InvalidPartitionKey, PartitionKey};
 pub use queue_settings::{QueuePosition, QueueSettings};
+pub use reason::Reason;
 pub use record_bytes::{
     COMPRESSED_RECORD_VERSION, DECLARED_BYTES_OFFSET, ENCRYPTION_OVERHEAD_BYTES, record_bytes, saved_bytes,
 };
@@ -60,6 +63,7 @@ pub use sequence_number::{Counter, InvalidSequenceNumber, SequenceNumber, ShardE
 pub use shard_id::{InvalidShardId, ShardId};
 pub use shard_limits::{ShardLimits, StreamLimits};
 pub use shard_metrics::{ShardMetric, ShardMetrics};
+pub use small_file::read_small;
 pub use stream_cap::StreamCap;
 pub use stream_mode::StreamMode;
 pub use tags::{InvalidTagKey, InvalidTagValue, TagKey, TagValue, Tags};

@@ -4,8 +4,8 @@ use super::lookup::Lookup;
 use super::socket::PING_INTERVAL;
 use crate::error::root_cause;
 use crate::{ClientConfig, Error, ErrorKind};
+use anabranch_types::read_small;
 use http::Uri;
-use std::io::Read;
 use std::path::Path;
 use std::time::Duration;
 use tonic::transport::{Certificate, ClientTlsConfig, Endpoint};
@@ -16,7 +16,7 @@ const PING_TIMEOUT: Duration = Duration::from_secs(3600);
 const CONNECTION_WINDOW_BYTES: u32 = 1 << 30;
 /// A server writes each frame with its own system call, and the default is 16 KiB.
 const FRAME_BYTES_MAX: u32 = 512 << 10;
-const CA_FILE_BYTES_MAX: u64 = 4 << 20;
+const CA_FILE_BYTES_MAX: usize = 4 << 20;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Target {
@@ -96,11 +96,8 @@ fn with_tls(
 
 fn read_authorities(path: &Path) -> Result<String, Error> {
     let invalid = |cause: &str| Error::new(ErrorKind::Config, format!("the CA file {}: {cause}", path.display()));
-    let mut pem = Vec::new();
-    let read = std::fs::File::open(path).and_then(|file| file.take(CA_FILE_BYTES_MAX + 1).read_to_end(&mut pem));
-    if read.map_err(|error| invalid(&error.to_string()))? as u64 > CA_FILE_BYTES_MAX {
-        return Err(invalid("it is larger than 4 MiB"));
-    }
+    let read = std::fs::File::open(path).and_then(|file| read_small(file, CA_FILE_BYTES_MAX));
+    let pem = read.map_err(|error| invalid(&error.to_string()))?;
     let pem = String::from_utf8_lossy(&pem).replace(anabranch_types::BOM, "");
     if !pem.contains("-----BEGIN CERTIFICATE-----") {
         return Err(invalid("it contains no certificate in PEM format"));

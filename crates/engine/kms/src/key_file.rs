@@ -7,10 +7,10 @@ use crate::data_key::DataKey;
 use crate::kms::{Kms, KmsError};
 use crate::master_key::MasterKeys;
 use anabranch_runtime::{Random, blocking, durable};
-use anabranch_types::{KmsKeyId, StreamUid, WrappedKey};
+use anabranch_types::{KmsKeyId, StreamUid, WrappedKey, read_small};
 use futures::future::BoxFuture;
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 
 /// The read limit, enough for tens of thousands of keys.
-const FILE_BYTES_MAX: u64 = 4 << 20;
+const FILE_BYTES_MAX: usize = 4 << 20;
 const READ_WITHIN: Duration = Duration::from_secs(1);
 /// The limit on concurrent reads. A read from a hung mount occupies a thread of the shared blocking pool.
 const READS_MAX: usize = 8;
@@ -148,11 +148,7 @@ impl KeyFile {
 }
 
 fn read_text(file: &File) -> io::Result<String> {
-    let mut bytes = Vec::new();
-    file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > FILE_BYTES_MAX {
-        return Err(io::Error::other(format!("the file is larger than {FILE_BYTES_MAX} bytes")));
-    }
+    let bytes = read_small(file, FILE_BYTES_MAX)?;
     String::from_utf8(bytes).map_err(|_| io::Error::other("the file has another encoding: save it as UTF-8"))
 }
 

@@ -3,12 +3,12 @@
 use crate::issuer::IssuerConfig;
 use anabranch_https::{HttpsClient, HttpsOptions, RootCertStore, add_system_roots, read_body};
 use anabranch_runtime::blocking;
+use anabranch_types::read_small;
 use bytes::Bytes;
 use http::header::{ACCEPT, AUTHORIZATION, USER_AGENT};
 use http::{Request, StatusCode};
 use std::error::Error;
 use std::fs::File;
-use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -76,12 +76,8 @@ async fn fetch(client: HttpsClient, request: Request<Bytes>) -> Result<Vec<u8>, 
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, String> {
-    let mut bytes = Vec::new();
-    match File::open(path).and_then(|file| file.take(BYTES_MAX as u64 + 1).read_to_end(&mut bytes)) {
-        Ok(size) if size > BYTES_MAX => Err(format!("{} is larger than {BYTES_MAX} bytes", path.display())),
-        Ok(_) => Ok(bytes),
-        Err(error) => Err(format!("cannot read {}: {error}", path.display())),
-    }
+    let read = File::open(path).and_then(|file| read_small(file, BYTES_MAX));
+    read.map_err(|error| format!("cannot read {}: {error}", path.display()))
 }
 
 /// The error and its causes.

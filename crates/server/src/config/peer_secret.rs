@@ -1,10 +1,9 @@
 //! The shared cluster secret. It is read from a file or a variable and never printed.
 
 use anabranch_cluster::SharedSecret;
-use anabranch_types::{BOM, bytes_without_bom};
+use anabranch_types::{BOM, bytes_without_bom, read_small};
 use std::fmt;
 use std::fs::File;
-use std::io::Read;
 use std::path::Path;
 
 /// The variable that holds the secret. There is no flag for it, because the process list would expose it.
@@ -13,7 +12,7 @@ pub const SECRET_VARIABLE: &str = "ANABRANCH_SECRET";
 /// A longer secret is probably the wrong file.
 const SECRET_BYTES_MAX: usize = 4_096;
 /// The file size limit, enough for a few secrets.
-const FILE_BYTES_MAX: u64 = 16_384;
+const FILE_BYTES_MAX: usize = 16_384;
 /// The line that separates secrets. A newline alone cannot: random bytes and wrapped base64 contain newlines.
 const SEPARATOR: &[u8] = b"---";
 
@@ -38,7 +37,7 @@ impl PeerSecret {
     /// # Errors
     /// [`InvalidPeerSecret::Length`].
     pub fn new(bytes: &[u8]) -> Result<Self, InvalidPeerSecret> {
-        if bytes.len() as u64 > FILE_BYTES_MAX {
+        if bytes.len() > FILE_BYTES_MAX {
             return Err(InvalidPeerSecret::Length(bytes.len()));
         }
         let lines: Vec<&[u8]> = bytes.split_inclusive(|byte| *byte == b'\n').collect();
@@ -48,9 +47,7 @@ impl PeerSecret {
 
     /// Reads the file at `path`.
     pub fn from_file(path: &Path) -> Result<Self, InvalidPeerSecret> {
-        let mut bytes = Vec::new();
-        File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
-        PeerSecret::new(&bytes)
+        PeerSecret::new(&read_small(File::open(path)?, FILE_BYTES_MAX)?)
     }
 
     /// Reads the secret from [`SECRET_VARIABLE`]. Returns `None` if the variable is not set.

@@ -1,20 +1,16 @@
 //! Reads files and paths that people type.
 
-use anabranch_types::without_bom;
+use anabranch_types::{read_small, without_bom};
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Read};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 /// The file size limit, enough for thousands of users with their own policies.
-pub(super) const FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
+pub(super) const FILE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// Reads a UTF-8 file, without its byte order mark.
 pub(super) fn read_text(path: &Path) -> io::Result<String> {
-    let mut bytes = Vec::new();
-    File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > FILE_BYTES_MAX {
-        return Err(io::Error::new(ErrorKind::FileTooLarge, format!("the file is larger than {FILE_BYTES_MAX} bytes")));
-    }
+    let bytes = read_small(File::open(path)?, FILE_BYTES_MAX)?;
     // UTF-16 without a byte order mark is valid UTF-8 with many NUL characters.
     match String::from_utf8(bytes) {
         Ok(text) if !text.contains('\0') => Ok(without_bom(&text).to_owned()),

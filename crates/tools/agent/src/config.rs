@@ -6,18 +6,17 @@ mod section;
 pub(crate) use flow::{FlowConfig, PartitionKeys};
 
 use anabranch_client::{Client, ClientConfig, Credentials, Role, node_url};
-use anabranch_types::bytes_without_bom;
+use anabranch_types::{bytes_without_bom, read_small};
 use regex::bytes::{Captures, Regex};
 use section::Section;
 use serde_json::Value;
 use std::collections::HashSet;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::time::Duration;
 
 const CHECKPOINT_FILE_DEFAULT: &str = "/var/lib/anabranch-agent/checkpoints.json";
-const FILE_BYTES_MAX: u64 = 1 << 20;
+const FILE_BYTES_MAX: usize = 1 << 20;
 
 const STATIC_CREDENTIALS: &str = "the agent uses awsAccessKeyId and awsSecretAccessKey, or the AWS_* variables";
 const AUTOMATIC: &str = "the agent manages batches, connections and retries itself";
@@ -226,12 +225,8 @@ fn json_files(directory: &Path) -> std::io::Result<Vec<PathBuf>> {
 }
 
 fn read_json(path: &Path) -> Result<Value, String> {
-    let mut bytes = Vec::new();
-    let read = std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
-    if read.map_err(|error| format!("cannot read the file: {error}"))? as u64 > FILE_BYTES_MAX {
-        return Err("the file exceeds 1 MiB".to_owned());
-    }
-    parse_json(&bytes)
+    let read = std::fs::File::open(path).and_then(|file| read_small(file, FILE_BYTES_MAX));
+    parse_json(&read.map_err(|error| format!("cannot read the file: {error}"))?)
 }
 
 /// Parses JSON with an optional BOM and comments. Comments become spaces, which preserves the positions in errors.

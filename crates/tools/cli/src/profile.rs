@@ -9,10 +9,11 @@ pub(crate) use site::Site;
 
 use crate::lines::Lines;
 use anabranch_client::{Credentials, Role};
+use anabranch_types::read_small;
 use clap::Args;
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{BufRead, BufReader, Read};
+use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
 
 const FILE_BYTES_MAX: usize = 1 << 20;
@@ -127,11 +128,7 @@ fn read_sections(
 }
 
 fn parse(file: impl BufRead, is_wanted: impl Fn(&str) -> bool, keys: &[&'static str]) -> Result<Parsed, String> {
-    let mut bytes = Vec::new();
-    if file.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes).map_err(|error| error.to_string())? > FILE_BYTES_MAX
-    {
-        return Err("the file is larger than 1 MiB".to_owned());
-    }
+    let bytes = read_small(file, FILE_BYTES_MAX).map_err(|error| error.to_string())?;
     let mut lines = Lines::new(&bytes[..], 2 * FILE_BYTES_MAX).map_err(|error| error.to_string())?;
 
     let mut parsed = Parsed::default();

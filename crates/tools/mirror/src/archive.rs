@@ -13,13 +13,12 @@ use crate::record::{Record, order};
 use crate::state::{State, replace, unwritable};
 use crate::stream::{Identity, Shard, Shards, Summary, is_shard_id};
 use anabranch_runtime::durable::{self, Private};
-use anabranch_types::without_bom;
+use anabranch_types::{read_small, without_bom};
 use anyhow::{Context, ensure};
 use lines::{LINE_BYTES_MAX, Lines, Parts, write_members};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::task::spawn_blocking;
@@ -27,7 +26,7 @@ use verify::Salvage;
 
 const VERSION: u64 = 1;
 const MANIFEST: &str = "stream.json";
-const MANIFEST_BYTES_MAX: u64 = 64 << 20;
+const MANIFEST_BYTES_MAX: usize = 64 << 20;
 
 #[derive(Deserialize)]
 struct Version {
@@ -158,7 +157,7 @@ pub(crate) fn write_manifest(directory: &Path, state: &State, source: Summary, c
 
 fn read_manifest(path: &Path) -> anyhow::Result<Manifest> {
     let file = File::open(path).context("the directory is not that of a finished `anabranch export`")?;
-    let text = std::io::read_to_string(file.take(MANIFEST_BYTES_MAX))?;
+    let text = String::from_utf8(read_small(file, MANIFEST_BYTES_MAX)?)?;
     let text = without_bom(&text);
     let Version { version } = serde_json::from_str(text)?;
     ensure!(version == VERSION, "it has version {version}, which needs a newer Anabranch");

@@ -1,16 +1,15 @@
 //! Reads the properties file of MultiLangDaemon.
 
 use anabranch_client::{ClientConfig, ConsumerConfig, Start, node_url};
-use anabranch_types::{BOM, without_bom};
+use anabranch_types::{BOM, read_small, without_bom};
 use java_properties::{Line, LineContent, PropertiesIter};
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::Read;
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
-const FILE_BYTES_MAX: u64 = 1 << 20;
+const FILE_BYTES_MAX: usize = 1 << 20;
 
 /// An unreadable or invalid properties file.
 #[derive(Debug, thiserror::Error)]
@@ -53,10 +52,8 @@ impl Config {
     /// # Errors
     /// If the file is unreadable, a required key is missing, or a value is invalid.
     pub fn load(path: &Path, endpoint: Option<&str>) -> Result<Self, ConfigError> {
-        let mut bytes = Vec::new();
-        let config = match File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)) {
-            Ok(size) if size as u64 > FILE_BYTES_MAX => Err("the file is larger than 1 MiB".to_owned()),
-            Ok(_) => Config::parse(&bytes, endpoint),
+        let config = match File::open(path).and_then(|file| read_small(file, FILE_BYTES_MAX)) {
+            Ok(bytes) => Config::parse(&bytes, endpoint),
             Err(error) => Err(format!("cannot read the file: {error}")),
         };
         config.map_err(|problem| ConfigError { path: path.to_owned(), problem })

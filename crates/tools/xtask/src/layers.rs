@@ -9,7 +9,10 @@ use anyhow::bail;
 const TOOLS: u64 = 9;
 
 /// Edges inside a layer, or upwards, and why each is there.
-const EXCEPTIONS: &[(&str, &str, &str)] = &[("anabranch-runtime", "anabranch-types", "the clock returns a Timestamp")];
+const EXCEPTIONS: &[(&str, &str, &str)] = &[
+    ("anabranch-runtime", "anabranch-types", "the clock returns a Timestamp"),
+    ("anabranch-https", "anabranch-types", "it reads a CA file"),
+];
 
 /// Outside crates (by the start of their name) that only these crates may name, so that a change
 /// of engine is a change of one crate.

@@ -1,16 +1,18 @@
 //! Reads certificates and keys from PEM files.
 
 use super::TlsError;
-use anabranch_types::BOM;
+use anabranch_types::{BOM, read_small};
 use rustls::RootCertStore;
 use rustls::pki_types::pem::{Error, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::path::Path;
 
+const FILE_BYTES_MAX: usize = 4 << 20;
+
 /// Reads a PEM file without byte order marks and indentation. The parser would skip a section that starts with either.
 /// A chain that was concatenated from several files can have a mark before each section.
 fn read_pem(path: &Path) -> Result<Vec<u8>, Error> {
-    let bytes = std::fs::read(path).map_err(Error::Io)?;
+    let bytes = std::fs::File::open(path).and_then(|file| read_small(file, FILE_BYTES_MAX)).map_err(Error::Io)?;
     let text = String::from_utf8_lossy(&bytes).replace(BOM, "").replace("----------", "-----\n-----");
     Ok(text.split(['\n', '\r']).flat_map(|line| line.trim().bytes().chain(*b"\n")).collect())
 }

@@ -6,7 +6,7 @@ use crate::stream::{LocalRetention, Strategy, parse_cap, parse_size, retention_h
 use anabranch_client::proto::{LimitsMode, StreamLimits};
 use anabranch_policy::{Policy, STREAM_ACTIONS};
 use anabranch_types::limits::{RECORD_BYTES_DEFAULT, RECORD_BYTES_MAX, TAGS_PER_STREAM_MAX};
-use anabranch_types::{StreamName, TagKey, TagValue};
+use anabranch_types::{StreamName, TagKey, TagValue, read_small};
 use clap::ValueEnum;
 use std::collections::BTreeMap;
 use std::io::{self, BufReader, Read};
@@ -59,10 +59,7 @@ pub(super) fn read(path: &Path) -> Result<Vec<Wanted>, InvalidFile> {
 fn read_text(path: &Path) -> io::Result<String> {
     let input: Box<dyn Read> =
         if path.as_os_str() == "-" { Box::new(io::stdin()) } else { Box::new(std::fs::File::open(path)?) };
-    let mut bytes = Vec::new();
-    if input.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)? > FILE_BYTES_MAX {
-        return Err(io::Error::other("the file is larger than 16 MiB"));
-    }
+    let bytes = read_small(input, FILE_BYTES_MAX)?;
     let mut lines = Lines::new(BufReader::new(&bytes[..]), 2 * FILE_BYTES_MAX)?;
     let lines: Vec<_> = std::iter::from_fn(|| lines.read().transpose()).collect::<Result<_, _>>()?;
     let text = String::from_utf8(lines.join(&b'\n')).ok().filter(|text| !text.contains('\0'));
