@@ -328,7 +328,10 @@ type Error struct {
 	// The invalid request field, such as "records[3].partition_key". Empty if the error is not about one field.
 	Field string `protobuf:"bytes,3,opt,name=field,proto3" json:"field,omitempty"`
 	// How long to wait before a retry, if known.
-	RetryAfter    *durationpb.Duration `protobuf:"bytes,4,opt,name=retry_after,json=retryAfter,proto3" json:"retry_after,omitempty"`
+	RetryAfter *durationpb.Duration `protobuf:"bytes,4,opt,name=retry_after,json=retryAfter,proto3" json:"retry_after,omitempty"`
+	// Tells apart errors that share a code, such as "Stream" and "ConsumerGroup" for a missing resource. It can be empty,
+	// and later releases add names.
+	Reason        string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -389,6 +392,13 @@ func (x *Error) GetRetryAfter() *durationpb.Duration {
 		return x.RetryAfter
 	}
 	return nil
+}
+
+func (x *Error) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
 }
 
 // A read has passed over records that TrimStream removed. They precede the records that it returns.
@@ -470,13 +480,14 @@ const file_anabranch_client_v1_common_proto_rawDesc = "" +
 	"\x16ending_sequence_number\x18\x06 \x01(\tH\x02R\x14endingSequenceNumber\x88\x01\x01B\x12\n" +
 	"\x10_parent_shard_idB\x1b\n" +
 	"\x19_adjacent_parent_shard_idB\x19\n" +
-	"\x17_ending_sequence_number\"\x87\x01\n" +
+	"\x17_ending_sequence_number\"\x9f\x01\n" +
 	"\x05Error\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05field\x18\x03 \x01(\tR\x05field\x12:\n" +
 	"\vretry_after\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\n" +
-	"retryAfter\"z\n" +
+	"retryAfter\x12\x16\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\"z\n" +
 	"\aTrimGap\x120\n" +
 	"\x14last_sequence_number\x18\x01 \x01(\tR\x12lastSequenceNumber\x12=\n" +
 	"\flast_arrival\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\vlastArrivalb\x06proto3"

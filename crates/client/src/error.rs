@@ -1,6 +1,7 @@
 //! The error of every operation, and whether a retry can help.
 
 use crate::proto;
+use anabranch_types::Reason;
 use prost::Message;
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,6 +44,7 @@ pub struct Error {
     kind: ErrorKind,
     code: Option<Arc<str>>,
     message: Arc<str>,
+    reason: Option<Reason>,
     pub(crate) retry_after: Option<Duration>,
 }
 
@@ -55,7 +57,7 @@ struct StatusDetails {
 
 impl Error {
     pub(crate) fn new(kind: ErrorKind, message: impl Into<Arc<str>>) -> Self {
-        Error { kind, code: None, message: message.into(), retry_after: None }
+        Error { kind, code: None, message: message.into(), reason: None, retry_after: None }
     }
 
     pub(crate) fn with_code(self, code: Option<String>) -> Self {
@@ -64,6 +66,16 @@ impl Error {
 
     pub(crate) fn context(self, context: &str) -> Self {
         Error { message: format!("{context}: {}", self.message).into(), ..self }
+    }
+
+    /// Keeps an earlier reason, which is the more exact one.
+    pub(crate) fn about(self, reason: Reason) -> Self {
+        Error { reason: self.reason.or(Some(reason)), ..self }
+    }
+
+    /// What the error is about, if its code leaves that open. A node of 0.7.0 sends none.
+    pub fn reason(&self) -> Option<Reason> {
+        self.reason
     }
 
     /// The class of the error.
@@ -103,7 +115,13 @@ impl From<proto::Error> for Error {
             "InternalFailure" => ErrorKind::UnknownOutcome,
             _ => ErrorKind::Other,
         };
-        Error { kind, code: Some(error.code.into()), message: error.message.into(), retry_after }
+        Error {
+            kind,
+            code: Some(error.code.into()),
+            message: error.message.into(),
+            reason: Reason::parse(&error.reason),
+            retry_after,
+        }
     }
 }
 
@@ -127,7 +145,9 @@ impl From<Status> for Error {
             Code::Unauthenticated | Code::PermissionDenied => ErrorKind::Denied,
             _ => ErrorKind::Other,
         };
-        Error::new(kind, if status.message().is_empty() { status.code().description() } else { status.message() })
+        let reason = status.metadata().get(Reason::HEADER).and_then(|name| Reason::parse(name.to_str().ok()?));
+        let message = if status.message().is_empty() { status.code().description() } else { status.message() };
+        Error { reason, ..Error::new(kind, message) }
     }
 }
 

@@ -68,7 +68,7 @@ pub use aggregation::{Ancestry, decode as unpack_aggregate, visit as visit_aggre
 /// The generated messages and stubs, for [`Client::call`]. They may gain fields, variants and methods in any release, so
 /// build a message with `..Default::default()`, and match with `..` or a `_` arm.
 pub use anabranch_proto::v1 as proto;
-pub use anabranch_types::StreamCap;
+pub use anabranch_types::{Reason, StreamCap};
 pub use client::Client;
 pub use config::{ClientConfig, node_url};
 pub use connection::Connection;

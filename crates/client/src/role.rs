@@ -2,6 +2,7 @@
 
 use crate::credentials::Key;
 use crate::{ClientConfig, Credentials, Error, ErrorKind, sts};
+use anabranch_types::Reason;
 use bytes::Bytes;
 use http::{Request, Response};
 use parking_lot::Mutex;
@@ -142,13 +143,16 @@ impl ClientConfig {
                 Ok(request) => match tokio::time::timeout(self.connect_timeout, send(request)).await {
                     Ok(Ok(response)) => sts::parse(&response),
                     Ok(Err(cause)) => {
-                        Err(Error::new(ErrorKind::Unavailable, format!("the connection to STS failed: {cause}")))
+                        Err(Error::new(ErrorKind::Unavailable, format!("the connection to STS failed: {cause}"))
+                            .about(Reason::StsUnreachable))
                     }
                     Err(_) => Err(Error::new(ErrorKind::Unavailable, "STS did not respond in time")),
                 },
                 Err(error) => Err(error),
             };
-            let result = result.map_err(|error| error.context(&format!("cannot assume {}", assumed.role.arn)));
+            let result = result.map_err(|error| {
+                error.context(&format!("cannot assume {}", assumed.role.arn)).about(Reason::RoleNotAssumed)
+            });
             assumed.finish_refresh(started, result)?;
         }
         Ok(())

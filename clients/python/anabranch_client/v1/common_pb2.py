@@ -17,7 +17,7 @@ from google.protobuf import duration_pb2 as google_dot_protobuf_dot_duration__pb
 from google.protobuf import timestamp_pb2 as google_dot_protobuf_dot_timestamp__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n anabranch_client/v1/common.proto\x12\x13\x61nabranch_client.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"0\n\tStreamRef\x12\x0e\n\x04name\x18\x01 \x01(\tH\x00\x12\r\n\x03\x61rn\x18\x02 \x01(\tH\x00\x42\x04\n\x02\x62y\"!\n\x03Tag\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t\"*\n\x0cHashKeyRange\x12\r\n\x05start\x18\x01 \x01(\t\x12\x0b\n\x03\x65nd\x18\x02 \x01(\t\"\xac\x02\n\x05Shard\x12\x10\n\x08shard_id\x18\x01 \x01(\t\x12\x1c\n\x0fparent_shard_id\x18\x02 \x01(\tH\x00\x88\x01\x01\x12%\n\x18\x61\x64jacent_parent_shard_id\x18\x03 \x01(\tH\x01\x88\x01\x01\x12\x39\n\x0ehash_key_range\x18\x04 \x01(\x0b\x32!.anabranch_client.v1.HashKeyRange\x12 \n\x18starting_sequence_number\x18\x05 \x01(\t\x12#\n\x16\x65nding_sequence_number\x18\x06 \x01(\tH\x02\x88\x01\x01\x42\x12\n\x10_parent_shard_idB\x1b\n\x19_adjacent_parent_shard_idB\x19\n\x17_ending_sequence_number\"e\n\x05\x45rror\x12\x0c\n\x04\x63ode\x18\x01 \x01(\t\x12\x0f\n\x07message\x18\x02 \x01(\t\x12\r\n\x05\x66ield\x18\x03 \x01(\t\x12.\n\x0bretry_after\x18\x04 \x01(\x0b\x32\x19.google.protobuf.Duration\"Y\n\x07TrimGap\x12\x1c\n\x14last_sequence_number\x18\x01 \x01(\t\x12\x30\n\x0clast_arrival\x18\x02 \x01(\x0b\x32\x1a.google.protobuf.Timestampb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n anabranch_client/v1/common.proto\x12\x13\x61nabranch_client.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"0\n\tStreamRef\x12\x0e\n\x04name\x18\x01 \x01(\tH\x00\x12\r\n\x03\x61rn\x18\x02 \x01(\tH\x00\x42\x04\n\x02\x62y\"!\n\x03Tag\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t\"*\n\x0cHashKeyRange\x12\r\n\x05start\x18\x01 \x01(\t\x12\x0b\n\x03\x65nd\x18\x02 \x01(\t\"\xac\x02\n\x05Shard\x12\x10\n\x08shard_id\x18\x01 \x01(\t\x12\x1c\n\x0fparent_shard_id\x18\x02 \x01(\tH\x00\x88\x01\x01\x12%\n\x18\x61\x64jacent_parent_shard_id\x18\x03 \x01(\tH\x01\x88\x01\x01\x12\x39\n\x0ehash_key_range\x18\x04 \x01(\x0b\x32!.anabranch_client.v1.HashKeyRange\x12 \n\x18starting_sequence_number\x18\x05 \x01(\t\x12#\n\x16\x65nding_sequence_number\x18\x06 \x01(\tH\x02\x88\x01\x01\x42\x12\n\x10_parent_shard_idB\x1b\n\x19_adjacent_parent_shard_idB\x19\n\x17_ending_sequence_number\"u\n\x05\x45rror\x12\x0c\n\x04\x63ode\x18\x01 \x01(\t\x12\x0f\n\x07message\x18\x02 \x01(\t\x12\r\n\x05\x66ield\x18\x03 \x01(\t\x12.\n\x0bretry_after\x18\x04 \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x0e\n\x06reason\x18\x05 \x01(\t\"Y\n\x07TrimGap\x12\x1c\n\x14last_sequence_number\x18\x01 \x01(\t\x12\x30\n\x0clast_arrival\x18\x02 \x01(\x0b\x32\x1a.google.protobuf.Timestampb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -33,7 +33,7 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_SHARD']._serialized_start=252
   _globals['_SHARD']._serialized_end=552
   _globals['_ERROR']._serialized_start=554
-  _globals['_ERROR']._serialized_end=655
-  _globals['_TRIMGAP']._serialized_start=657
-  _globals['_TRIMGAP']._serialized_end=746
+  _globals['_ERROR']._serialized_end=671
+  _globals['_TRIMGAP']._serialized_start=673
+  _globals['_TRIMGAP']._serialized_end=762
 # @@protoc_insertion_point(module_scope)

@@ -109,6 +109,8 @@ pub struct Comparisons {
 pub struct ErrorBody {
     pub error: String,
     pub message: String,
+    /// The name of a `Reason`, if the code leaves the cause open.
+    pub reason: Option<String>,
 }
 
 /// A comparison of the applied state of a group's replicas (I9).

@@ -27,7 +27,7 @@ pub struct NodeStatus {
     pub nodes: Vec<NodeEntry>,
     /// The groups with a replica on the reporting node, ordered by ID.
     pub groups: Vec<GroupStatus>,
-    /// The ID of the group that holds tables and consumer groups. Nodes before version 0.4.0 do not report it.
+    /// The ID of the group that holds tables and consumer groups.
     pub coordination_group: Option<u32>,
     /// What the cluster is repairing, or needs to, in one sentence per group.
     #[serde(default)]

@@ -80,6 +80,7 @@ pub(crate) fn error_message(error: &ApiError, field: &str) -> proto::Error {
         code: error.code.name().to_owned(),
         message: bounded(&error.message).into_owned(),
         field: field.to_owned(),
+        reason: error.reason.map(|reason| reason.name().to_owned()).unwrap_or_default(),
         retry_after: error.retry_after.and_then(|span| prost_types::Duration::try_from(span).ok()),
     }
 }

@@ -6,7 +6,7 @@ use crate::request::random_ids;
 use crate::response::{ResponseBody, buffered, full_body};
 use crate::server::{HttpServer, reads_own_path};
 use anabranch_service::{ApiError, ErrorCode};
-use anabranch_types::RequestId;
+use anabranch_types::{Reason, RequestId};
 use bytes::Bytes;
 use http::request::Parts;
 use http::{HeaderValue, Response, StatusCode};
@@ -39,7 +39,7 @@ impl HttpServer {
         if head.version < http::Version::HTTP_2 && !body.is_end_stream() {
             self.discard(head, body, connection).await;
         }
-        let error = ApiError::new(ErrorCode::AccessDenied, USE_TLS);
+        let error = ApiError::new(ErrorCode::AccessDenied, USE_TLS).about(Reason::TlsRequired);
         self.audit_denial(head, connection, "http:plaintext", &error);
         Some(self.forbid(head, connection, &error).await)
     }
@@ -64,6 +64,7 @@ impl HttpServer {
             let mut response = buffered(StatusCode::OK, "application/grpc", Bytes::new());
             response.headers_mut().insert("grpc-status", PERMISSION_DENIED);
             response.headers_mut().insert("grpc-message", HeaderValue::from_static(USE_TLS));
+            response.headers_mut().insert(Reason::HEADER, HeaderValue::from_static(Reason::TlsRequired.name()));
             return response.map(full_body);
         }
         let body = serde_json::json!({ "__type": code, "error": code, "message": error.message }).to_string();

@@ -1,5 +1,6 @@
 //! AWS's error codes. Each API frontend maps them to its wire format.
 
+use anabranch_types::Reason;
 use std::borrow::Cow;
 use std::fmt;
 use std::time::Duration;
@@ -105,12 +106,18 @@ pub struct ApiError {
     pub message: Cow<'static, str>,
     /// The delay after which a retry can succeed, if known.
     pub retry_after: Option<Duration>,
+    /// Only gRPC and the admin API send it, because the bodies of the AWS APIs stay as AWS has them.
+    pub reason: Option<Reason>,
 }
 
 impl ApiError {
     /// An error without a retry delay.
     pub fn new(code: ErrorCode, message: impl Into<Cow<'static, str>>) -> Self {
-        ApiError { code, message: message.into(), retry_after: None }
+        ApiError { code, message: message.into(), retry_after: None, reason: None }
+    }
+
+    pub fn about(self, reason: Reason) -> Self {
+        ApiError { reason: Some(reason), ..self }
     }
 
     pub fn with_retry_after(self, retry_after: Duration) -> Self {

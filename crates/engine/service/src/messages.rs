@@ -16,7 +16,7 @@ pub use storage::*;
 
 use crate::error::{ApiError, ErrorCode};
 use anabranch_types::{
-    AccountId, ConsumerArn, ConsumerName, HashKey, Region, ShardId, StreamArn, StreamName, Timestamp,
+    AccountId, ConsumerArn, ConsumerName, HashKey, Reason, Region, ShardId, StreamArn, StreamName, Timestamp,
 };
 use dates::{iso_date, java_date};
 use std::fmt;
@@ -25,6 +25,7 @@ use std::time::Duration;
 /// `Stream <s> under account <A> not found.`
 pub fn stream_not_found(stream: &StreamName, account: AccountId) -> ApiError {
     ApiError::new(ErrorCode::ResourceNotFound, format!("Stream {stream} under account {account} not found."))
+        .about(Reason::Stream)
 }
 
 /// The name of a Produce call's stream belongs to another stream now.
@@ -33,14 +34,14 @@ pub fn stream_replaced(stream: &StreamName, account: AccountId) -> ApiError {
         "Stream {stream} under account {account} was deleted, and another stream has its name now. To write to that \
          one, start a new producer."
     );
-    ApiError::new(ErrorCode::ResourceNotFound, message)
+    ApiError::new(ErrorCode::ResourceNotFound, message).about(Reason::Stream)
 }
 
 /// The stream of this name has a different creation time.
 pub fn stream_of_other_creation(stream: &StreamName, account: AccountId, created: Timestamp) -> ApiError {
     let created = iso_date(created);
     let message = format!("Stream {stream} under account {account} with creation time {created} not found.");
-    ApiError::new(ErrorCode::ResourceNotFound, message)
+    ApiError::new(ErrorCode::ResourceNotFound, message).about(Reason::Stream)
 }
 
 /// `Stream <s> under account <A> already exists.`
@@ -366,7 +367,7 @@ pub fn not_authorized(user: &str, action: &str, resource: &str, reason: impl fmt
 /// No policy can allow the call. AWS has no such error.
 pub fn not_an_operator(user: &str, operation: &str) -> ApiError {
     let message = format!("{user} may not call {operation}. Use the credentials of an operator.");
-    ApiError::new(ErrorCode::AccessDenied, message)
+    ApiError::new(ErrorCode::AccessDenied, message).about(Reason::OperatorRequired)
 }
 
 /// The credentials or the certificate no longer belong to a user.

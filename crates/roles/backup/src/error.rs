@@ -1,6 +1,7 @@
 //! The errors of the backup commands.
 
 use crate::call::RESTORE_ENDED;
+use anabranch_types::Reason;
 
 /// A backup command failed.
 #[derive(Debug, thiserror::Error)]
@@ -31,14 +32,14 @@ pub enum BackupError {
 }
 
 impl BackupError {
-    /// Classifies the error of a call. Nodes send one code for all rejections, so only `message` has the cause.
-    pub fn of_call(message: String) -> Self {
-        if message.contains("malformed or too new") {
-            BackupError::UnknownCall(message)
-        } else if message.contains(RESTORE_ENDED) {
-            BackupError::RestoreEnded(message)
-        } else {
-            BackupError::Failed(message)
+    /// Classifies the error of a call. A node of 0.7.0 sends no reason, and so only its message has the cause.
+    pub fn of_call(reason: Option<Reason>, message: String) -> Self {
+        match reason {
+            Some(Reason::UnknownCall) => BackupError::UnknownCall(message),
+            Some(Reason::RestoreEnded) => BackupError::RestoreEnded(message),
+            None if message.contains("malformed or too new") => BackupError::UnknownCall(message),
+            None if message.contains(RESTORE_ENDED) => BackupError::RestoreEnded(message),
+            _ => BackupError::Failed(message),
         }
     }
 }
@@ -76,14 +77,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_rejections_of_version_0_3_0_and_of_this_one_have_their_causes() {
-        let cause = |message: &str| BackupError::of_call(message.to_owned());
+    fn the_rejections_of_the_last_release_and_of_this_one_have_their_causes() {
+        let cause = |message: &str| BackupError::of_call(None, message.to_owned());
         let released = "corrupt: a backup message is malformed or too new: Serde Deserialization Error";
         let own = anabranch_cluster::unpack::<crate::call::Call>(&vec![127].into()).unwrap_err();
         assert!(matches!(cause(&own.to_string()), BackupError::UnknownCall(_)));
         assert!(matches!(cause(released), BackupError::UnknownCall(_)));
         assert!(matches!(
             cause("another command has finished or cancelled this restore"),
+            BackupError::RestoreEnded(_)
+        ));
+        assert!(matches!(
+            BackupError::of_call(Some(Reason::RestoreEnded), String::new()),
             BackupError::RestoreEnded(_)
         ));
         assert!(matches!(cause("no data group is available"), BackupError::Failed(_)));

@@ -13,7 +13,7 @@ use anabranch_cluster::{BackupCall, MetadataNode, MetadataRouter, NodeError, Rou
 use anabranch_gateway::AuthorizedGateway;
 use anabranch_kms::Kms;
 use anabranch_runtime::Env;
-use anabranch_types::{AccountId, ClusterId, GroupId, Monotonic};
+use anabranch_types::{AccountId, ClusterId, GroupId, Monotonic, Reason};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use std::sync::Arc;
@@ -29,6 +29,8 @@ const PAGE_TIME: Duration = Duration::from_secs(8);
 pub enum CallFailed {
     /// A retry would fail too.
     Rejected(String),
+    /// The same, and the command acts on the reason.
+    About(Reason, String),
     /// A retry may succeed.
     Unavailable(String),
 }
@@ -45,6 +47,14 @@ impl From<NodeError> for CallFailed {
 
 fn rejected(reason: impl ToString) -> CallFailed {
     CallFailed::Rejected(reason.to_string())
+}
+
+fn decode_call(message: &Bytes) -> Result<(Call, Bytes), CallFailed> {
+    unpack(message).map_err(|error| CallFailed::About(Reason::UnknownCall, error.to_string()))
+}
+
+fn restore_ended() -> CallFailed {
+    CallFailed::About(Reason::RestoreEnded, crate::call::RESTORE_ENDED.to_owned())
 }
 
 /// The parts of a node that backups use. Any node serves them, whatever its roles.
@@ -97,7 +107,7 @@ impl BackupService {
     }
 
     async fn dispatch(&self, message: &Bytes) -> Result<Bytes, CallFailed> {
-        let (call, payload) = unpack::<Call>(message)?;
+        let (call, payload) = decode_call(message)?;
         match call {
             Call::Describe => self.describe().await,
             Call::ExportCoordination { snapshot, offset } => self.export_coordination(snapshot, offset).await,

@@ -85,9 +85,18 @@ pub enum Cause {
     Forming,
     #[error("{}", BudgetExhausted)]
     NoMemory,
+    /// The disk or the log has no space. On the wire, only the start of the text shows that.
+    #[error("{0}")]
+    Full(String),
     /// A cause that callers only report.
     #[error("{0}")]
     Other(String),
+}
+
+impl From<String> for Cause {
+    fn from(text: String) -> Self {
+        Cause::Other(text)
+    }
 }
 
 impl From<BudgetExhausted> for NodeError {
@@ -103,6 +112,10 @@ impl From<anabranch_types::InvalidChunk> for NodeError {
 }
 
 impl NodeError {
+    pub fn full(cause: impl ToString) -> Self {
+        NodeError::Unavailable(Cause::Full(cause.to_string()))
+    }
+
     pub fn unavailable(reason: impl std::fmt::Display) -> Self {
         NodeError::Unavailable(Cause::Other(reason.to_string()))
     }

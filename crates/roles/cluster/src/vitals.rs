@@ -32,11 +32,11 @@ pub struct NodeCondition {
     pub stalled_groups: BTreeSet<GroupId>,
     /// The replicas of other nodes that differ from its own (I9).
     pub diverged: BTreeSet<(GroupId, NodeId)>,
-    /// `None` for an older version, and for a node that needs no users file.
+    /// `None` for a node that needs no users file.
     pub users_file: Option<UsersFileState>,
     /// Why it cannot use the tier, or which of its objects it cannot read.
     pub tier_fault: Option<String>,
-    /// `None` for an older version, and for a node that needs no tier.
+    /// `None` for a node that needs no tier.
     pub tier_access: Option<TierAccess>,
     /// Whether its paths to a healthy majority lose large packets, or work only for the connections that it opens. Those
     /// paths then carry only probes, as in a partition. Otherwise its heartbeats would keep it the leader of groups that

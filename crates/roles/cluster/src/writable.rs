@@ -1,6 +1,6 @@
 //! Whether this node accepts writes. It does not while its disk is full or it is draining.
 
-use crate::error::NodeError;
+use crate::error::{Cause, NodeError};
 use arc_swap::ArcSwapOption;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -30,7 +30,7 @@ pub struct Writable {
 }
 
 struct Rejection {
-    reason: String,
+    cause: Cause,
     spares_coordination: bool,
 }
 
@@ -46,13 +46,13 @@ impl Writable {
     }
 
     /// Rejects all writes from now on. Returns true if they were accepted before.
-    pub fn reject(&self, reason: String) -> bool {
-        self.set(Rejection { reason, spares_coordination: false })
+    pub fn reject(&self, cause: impl Into<Cause>) -> bool {
+        self.set(Rejection { cause: cause.into(), spares_coordination: false })
     }
 
     /// Like [`Writable::reject`], but [`Writable::check_coordination`] passes.
-    pub fn reject_except_coordination(&self, reason: String) -> bool {
-        self.set(Rejection { reason, spares_coordination: true })
+    pub fn reject_except_coordination(&self, cause: impl Into<Cause>) -> bool {
+        self.set(Rejection { cause: cause.into(), spares_coordination: true })
     }
 
     fn set(&self, rejection: Rejection) -> bool {
@@ -83,7 +83,7 @@ impl Writable {
         match rejection {
             None if self.hold.is_held() => Err(NodeError::unavailable(Hold::REASON)),
             None => Ok(()),
-            Some(rejection) => Err(NodeError::unavailable(&rejection.reason)),
+            Some(rejection) => Err(NodeError::Unavailable(rejection.cause.clone())),
         }
     }
 }

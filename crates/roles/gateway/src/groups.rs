@@ -28,7 +28,7 @@ use anabranch_service::{
     ApiError, Checkpoint, Consume, ErrorCode, GroupEvents, GroupSelector, GroupStart, GroupSummary, GroupUpdate,
     IteratorStart, LeaseId, Release, RequestContext, StreamSelector,
 };
-use anabranch_types::MapVersion;
+use anabranch_types::{MapVersion, Reason};
 use std::sync::Arc;
 
 /// A group name resolved against the catalog. The group itself may not exist.
@@ -69,7 +69,8 @@ impl Resolved {
         Err(ApiError::new(
             code,
             format!("Consumer group {} of stream {}: {error}.", self.key.name, self.map.stream.name),
-        ))
+        )
+        .about(Reason::ConsumerGroup))
     }
 
     /// Fixes a start position against the current catalog, and returns that catalog's version.

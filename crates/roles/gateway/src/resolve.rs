@@ -4,7 +4,7 @@ use crate::gateway::Gateway;
 use anabranch_catalog::{Shard, StreamMap, StreamStatus};
 use anabranch_cluster::{Cause, NodeError};
 use anabranch_service::{ApiError, ErrorCode, RequestContext, StreamSelector, messages};
-use anabranch_types::{Counter, SequenceNumber, ShardId, StreamName, Timestamp};
+use anabranch_types::{Counter, Reason, SequenceNumber, ShardId, StreamName, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -121,6 +121,7 @@ pub(crate) async fn with_shard(
 /// Maps an internal failure to an API error, and logs it if it is unexpected.
 pub(crate) fn node_failed(error: &NodeError) -> ApiError {
     match error {
+        NodeError::Unavailable(Cause::Full(cause)) => messages::not_yet(cause).about(Reason::DiskFull),
         NodeError::Unavailable(reason) => messages::not_yet(reason),
         NodeError::Moved { .. } => messages::not_yet(error),
         // The call had no effect, except that a stream may be recorded whose shards are yet to be created.

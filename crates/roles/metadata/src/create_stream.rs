@@ -45,7 +45,7 @@ pub(crate) async fn create_stream(
     let was_own = is_own();
     // Check before recording the stream. Otherwise its shards would be rejected and leave it CREATING.
     metadata.writable.check()?;
-    metadata.group.check_space().map_err(NodeError::unavailable)?;
+    metadata.group.check_space().map_err(NodeError::full)?;
 
     let shard_limit = metadata.shards_max;
     let now = metadata.env.now();

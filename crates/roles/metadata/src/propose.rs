@@ -32,7 +32,7 @@ pub(crate) async fn propose_encoded(group: &Group, kind: CommandKind, command: B
 fn not_applied(group: &Group, error: ProposeError) -> NodeError {
     match error {
         ProposeError::NotLeader { leader } => not_leader(group, leader),
-        ProposeError::LogFull(full) => NodeError::unavailable(full),
+        ProposeError::LogFull(full) => NodeError::full(full),
         ProposeError::Unknown { reason } => NodeError::Unknown { reason },
     }
 }

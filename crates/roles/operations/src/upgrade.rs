@@ -12,13 +12,13 @@ mod wait_file;
 
 use crate::operations::OperationError;
 use anabranch_admin_api::UpgradeStatus;
-use anabranch_catalog::{Node, PEER_ENCRYPTION_LEVEL, UPGRADE_ADVICE, UpdateNode, Zone};
+use anabranch_catalog::{Node, UPGRADE_ADVICE, UpdateNode, Zone};
 use anabranch_cluster::{
     MetadataNode, MetadataRouter, NodeError, PeerLinks, Role, UpgradeCall, UpgradeNode, UpgradeReport, ViewWatch,
     propose,
 };
 use anabranch_metadata::{NotAMember, announce};
-use anabranch_runtime::{Env, OnFailure, blocking};
+use anabranch_runtime::Env;
 use builds::Builds;
 pub use floor::OlderNode;
 use futures::future::{BoxFuture, join_all};

@@ -141,7 +141,7 @@ impl LocalReplica {
     pub(crate) fn check_coordination_writable(&self) -> Result<(), NodeError> {
         self.check_recovered()?;
         self.writable.check_coordination()?;
-        self.group.check_space().map_err(NodeError::unavailable)
+        self.group.check_space().map_err(NodeError::full)
     }
 
     fn check_recovered(&self) -> Result<(), NodeError> {
@@ -155,7 +155,7 @@ impl LocalReplica {
 
     pub(crate) fn check_space(&self) -> Result<(), NodeError> {
         self.writable.check()?;
-        self.group.check_space().map_err(NodeError::unavailable)
+        self.group.check_space().map_err(NodeError::full)
     }
 
     /// Proposes a command other than Put. It must either free space or have passed `check_writable`.
@@ -167,7 +167,7 @@ impl LocalReplica {
     pub(crate) fn propose_failed(&self, error: ProposeError) -> NodeError {
         match error {
             ProposeError::NotLeader { leader } => self.not_leader(leader),
-            ProposeError::LogFull(full) => NodeError::unavailable(full),
+            ProposeError::LogFull(full) => NodeError::full(full),
             ProposeError::Unknown { reason } => NodeError::Unknown { reason },
         }
     }

@@ -118,16 +118,9 @@ mod tests {
 
     #[test]
     fn only_the_keys_that_the_last_release_lacks_are_reported() {
-        let text = "console = true
-[cluster]
-zone = 'a'
-nodes = ['a:1']
-encrypt = false";
+        let text = "console = true\n[cluster]\nzone = 'a'\nnodes = ['a:1']\nencrypt = false";
         assert_eq!(check(text, CONFIGURATION_KEYS), ["cluster.encrypt"]);
-        let text = "policies.private = '{}'
-[[users]]
-name = 'private'
-operator = true";
+        let text = "policies.private = '{}'\n[[users]]\nname = 'private'\noperator = true";
         assert_eq!(check(text, USERS_KEYS), ["users.operator"]);
     }
 }

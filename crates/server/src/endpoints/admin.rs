@@ -88,6 +88,11 @@ async fn backup(endpoints: Endpoints, body: Bytes) -> EndpointResponse {
     let error = match served {
         Ok(body) => return EndpointResponse { status: StatusCode::OK, content_type: Endpoints::BINARY_TYPE, body },
         Err(CallFailed::Rejected(reason)) => OperationError::Rejected(reason),
+        Err(CallFailed::About(reason, message)) => {
+            let body = serde_json::json!({ "error": "Refused", "message": message, "reason": reason.name() });
+            let body = body.to_string().into();
+            return EndpointResponse { status: StatusCode::CONFLICT, content_type: Endpoints::JSON_TYPE, body };
+        }
         Err(CallFailed::Unavailable(reason)) => OperationError::Unavailable(reason),
     };
     to_response(Err::<Empty, _>(error))

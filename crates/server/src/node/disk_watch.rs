@@ -7,7 +7,7 @@ use super::disk_space::FileSystem;
 use super::groups::{NodeFiles, Stores};
 use crate::config::NodeConfig;
 use crate::metrics;
-use anabranch_cluster::Writable;
+use anabranch_cluster::{Cause, Writable};
 use anabranch_consensus::ReservedSpace;
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_storage::Tier;
@@ -104,9 +104,9 @@ impl DiskWatch {
         let reason = self.with_causes(shortage);
         let spares_coordination = disk.is_ok_and(|disk| disk.available >= self.required_for_coordination());
         let is_new = if spares_coordination {
-            self.writable.reject_except_coordination(reason.clone())
+            self.writable.reject_except_coordination(Cause::Full(reason.clone()))
         } else {
-            self.writable.reject(reason.clone())
+            self.writable.reject(Cause::Full(reason.clone()))
         };
         if is_new {
             tracing::error!(reason, "rejecting puts until disk space is freed");

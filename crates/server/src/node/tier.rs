@@ -2,8 +2,7 @@
 
 use super::error::StartError;
 use crate::config::NodeConfig;
-use anabranch_catalog::{NodeRole, ShardMap};
-use anabranch_cluster::{TierAccess, ViewWatch};
+use anabranch_cluster::ViewWatch;
 use anabranch_memory::MemoryBudget;
 use anabranch_runtime::Env;
 use anabranch_storage::{Storage, Tier, TierObjects};

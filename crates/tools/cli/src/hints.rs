@@ -1,8 +1,8 @@
 //! The remedy that a data command prints after an error.
 
 use crate::temporary;
-use anabranch_client::Error;
 use anabranch_client::ErrorKind::{self, Denied, InUse, NotFound, Throttled, TimedOut, Unavailable, UnknownOutcome};
+use anabranch_client::{Error, Reason};
 use std::sync::OnceLock;
 
 /// The region of the command's signatures. It replaces `{region}` in a hint.
@@ -10,8 +10,8 @@ static REGION: OnceLock<String> = OnceLock::new();
 
 /// What selects a hint among those for one kind of error.
 enum Sign {
-    /// The server has one code for each missing resource, and only its message names the kind.
-    Starts(&'static str),
+    About(Reason),
+    /// The TLS library gives only a message.
     Contains(&'static [&'static str]),
     Code(Option<&'static str>),
     Any,
@@ -21,40 +21,40 @@ enum Sign {
 const HINTS: &[(&[ErrorKind], Sign, &str)] = &[
     (
         &[NotFound],
-        Sign::Starts("Consumer group"),
+        Sign::About(Reason::ConsumerGroup),
         "`anabranch consumer ls STREAM` lists the groups, and `anabranch consume` creates one",
     ),
     (
         &[NotFound],
-        Sign::Contains(&["not found: Table"]),
+        Sign::About(Reason::Table),
         "a KCL application's lease table has its name by default. `aws dynamodb list-tables` lists the tables",
     ),
     (
         &[InUse],
-        Sign::Starts("KCL application"),
+        Sign::About(Reason::KclApplication),
         "`anabranch consumer describe STREAM APPLICATION --kcl` shows the owners of its leases",
     ),
     (
         &[NotFound],
-        Sign::Starts("Stream"),
+        Sign::About(Reason::Stream),
         "`anabranch stream ls` lists the streams, and `anabranch stream create NAME` creates one",
     ),
     (
         &[NotFound, InUse],
-        Sign::Contains(&["The queue ", "The channel ", "queue named", "channel named", "queues and channels"]),
+        Sign::About(Reason::QueueOrChannel),
         "`anabranch queue ls` and `anabranch channel ls` list the queues and channels",
     ),
     (&[NotFound, InUse], Sign::Any, "`anabranch stream describe STREAM` shows the status and the shards"),
     (
         &[Denied],
-        Sign::Contains(&["credentials of an operator"]),
+        Sign::About(Reason::OperatorRequired),
         "no policy can allow this. Use a key with full access, or a user or role with operator = true and no session policy",
     ),
-    (&[Denied], Sign::Contains(&["require_tls"]), "use an https:// endpoint with the TLS port, which is usually 4568"),
+    (&[Denied], Sign::About(Reason::TlsRequired), "use an https:// endpoint with the TLS port, which is usually 4568"),
     (&[Denied], Sign::Code(Some("AccessDeniedException")), "use an access key whose policies allow this action"),
     (
         &[Denied],
-        Sign::Starts("cannot assume"),
+        Sign::About(Reason::RoleNotAssumed),
         "check the credentials or the token, and the role's trust policy in the users file",
     ),
     (
@@ -109,7 +109,7 @@ fn template(error: &Error) -> Option<&'static str> {
     }
     let text = error.to_string();
     let is_shown = |sign: &Sign| match sign {
-        Sign::Starts(phrase) => text.starts_with(phrase),
+        Sign::About(reason) => error.reason() == Some(*reason),
         Sign::Contains(phrases) => phrases.iter().any(|phrase| text.contains(phrase)),
         Sign::Code(code) => error.code() == *code,
         Sign::Any => true,

@@ -2,24 +2,25 @@
 
 use crate::error::{ApiError, ErrorCode};
 use anabranch_types::limits::CHANNEL_FRESHNESS_SECONDS;
-use anabranch_types::{AccountId, AttachmentKind, ConsumerName, StreamName};
+use anabranch_types::{AccountId, AttachmentKind, ConsumerName, Reason, StreamName};
 use std::fmt::Display;
 
 pub fn attachment_not_found(kind: AttachmentKind, arn: impl Display) -> ApiError {
     let message =
         format!("The {kind} {arn} was not found. Its ARN ends in a generated id: list the {kind}s to get it.");
-    ApiError::new(ErrorCode::ResourceNotFound, message)
+    ApiError::new(ErrorCode::ResourceNotFound, message).about(Reason::QueueOrChannel)
 }
 
 pub fn stream_has_attachment(stream: &StreamName, account: AccountId, attached: &ConsumerName) -> ApiError {
     let message = format!(
         "Stream {stream} under account {account} is in use by {attached}. Delete the stream's queues and channels first."
     );
-    ApiError::new(ErrorCode::ResourceInUse, message)
+    ApiError::new(ErrorCode::ResourceInUse, message).about(Reason::QueueOrChannel)
 }
 
 pub fn attachment_exists(kind: AttachmentKind, name: &ConsumerName, account: AccountId) -> ApiError {
     ApiError::new(ErrorCode::ResourceInUse, format!("A {kind} named {name} already exists under account {account}."))
+        .about(Reason::QueueOrChannel)
 }
 
 pub fn attachment_of_provisioned(kind: AttachmentKind, stream: &StreamName) -> ApiError {

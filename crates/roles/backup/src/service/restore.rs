@@ -4,13 +4,13 @@
 //! until it finishes.
 
 use super::{BackupService, CallFailed, PAGE_TIME, rejected};
-use crate::call::{Call, LatestRestore, RESTORE_ENDED, RestoreInfo};
+use crate::call::{Call, LatestRestore, RestoreInfo};
 use crate::manifest::time_of;
 use anabranch_catalog::{
     AdoptStream, BeginDeleteStreamByUid, BeginRestore, BeginStreamRestore, BorrowTier, CancelRestore, Command,
     FinishRestore, Image, Restore, RestoreError, RestoreStage, Shard, ShardMap, StreamMap, StreamStatus, TokenSecret,
 };
-use anabranch_cluster::{BackupCall, NewShards, pack, propose, unpack};
+use anabranch_cluster::{BackupCall, NewShards, pack, propose};
 use anabranch_coordination::{Command as CoordinationCommand, Reply, decode};
 use anabranch_queue::{Call as QueueCall, QueueKey};
 use anabranch_service::{Principal, RequestContext};
@@ -119,12 +119,12 @@ impl BackupService {
     /// Serves the call in `message` only while the restore of `generation` is pending. Otherwise a command that was
     /// paused while its restore was cancelled could act on the next one.
     pub(super) async fn serve_during(&self, generation: u8, message: &Bytes) -> Result<Bytes, CallFailed> {
-        let (call, payload) = unpack::<Call>(message)?;
+        let (call, payload) = super::decode_call(message)?;
         let map = self.newest_map().await?;
         let stage = map.restore().filter(|restore| restore.generation == generation).map(|restore| restore.stage);
         let is_retry = stage == Some(RestoreStage::Finished) && matches!(call, Call::FinishRestore { .. });
         if stage != Some(RestoreStage::Importing) && !is_retry {
-            return Err(rejected(RESTORE_ENDED));
+            return Err(super::restore_ended());
         }
         self.serve_restore(call, &payload).await
     }
@@ -200,7 +200,7 @@ impl BackupService {
         let map = self.change_catalog(&AdoptStream { image, retention_min: retention_min.min(RETENTION_MAX) }).await?;
         let mut hidden = map.hidden_streams().map(|hidden| &hidden.stream);
         let found = hidden.find_map(|own| Some((own, &source.stream_named(own.account, &own.name)?.stream)));
-        let (adopted, wanted) = found.ok_or_else(|| rejected(RESTORE_ENDED))?;
+        let (adopted, wanted) = found.ok_or_else(super::restore_ended)?;
         // The catalog knows a copy only by its new name, so a second run could fill it from another original. The id of
         // the request that created the original tells them apart.
         if adopted.request != wanted.request {
@@ -215,7 +215,7 @@ impl BackupService {
     async fn import_coordination(&self, rows: &[u8]) -> Result<(), CallFailed> {
         let map = self.newest_map().await?;
         let restore = map.restore().filter(|restore| restore.stage == RestoreStage::Importing);
-        let generation = restore.ok_or_else(|| rejected(RESTORE_ENDED))?.generation;
+        let generation = restore.ok_or_else(super::restore_ended)?.generation;
         let rows = decode(rows).map_err(rejected)?;
 
         self.coordinate(CoordinationCommand::Import { generation, map_version: map.version(), rows }).await?;

@@ -47,7 +47,7 @@ impl BackupService {
 
         let call = BackupCall::ReadTier(shard, TierRead::Headers { first: 0, count: 0 });
         let reply = match self.call_group(group, call, &row).await {
-            // The leader has no tier, or is older than 0.4.0.
+            // The leader has no tier.
             Err(NodeError::Corrupt { .. }) => return Ok(None),
             reply => reply?,
         };

@@ -62,7 +62,7 @@ macro_rules! storage_calls {
             /// Takes a step of a trim in one shard.
             Trim(TrimRequest) [on calls for group]
                 trim(group: GroupId, message: TrimCall) -> Option<RecordMark> = not_leader(group);
-            /// Reads the running time or a stream's horizon, or confirms the clock. 0.4.0 fails this call.
+            /// Reads the running time or a stream's horizon, or confirms the clock.
             Expiry(ExpiryRequest) [on calls for group]
                 expiry(group: GroupId, message: crate::ExpiryCall) -> crate::ExpiryReply = not_leader(group);
             /// Measures, verifies or gives up records in the tier. Needs feature level 22.
@@ -80,7 +80,7 @@ macro_rules! storage_calls {
             StateHash(StateHashRequest) [on calls for group]
                 state_hash(group: GroupId) -> StateHash;
             /// Digests of the history of this node's replica, at a few recent log indexes. Unlike the state hash, they
-            /// cost nothing, and busy replicas have indexes in common. An older version fails this call.
+            /// cost nothing, and busy replicas have indexes in common.
             Digests(StateHashRequest) [on calls for group]
                 digests(group: GroupId) -> Vec<StateHash> = Ok(Vec::new());
             /// Reports this node's replicas of data groups. A stopping node fails this call, so that it is given no

@@ -23,7 +23,7 @@ pub struct Survivor {
     pub replicas: BTreeMap<GroupId, ReplicaFacts>,
     /// The streams that have objects in the tier, although its catalog expects none.
     pub tier_folders: BTreeSet<StreamUid>,
-    /// `None` if it has not listed the tier, as in versions before 0.5.0.
+    /// `None` if it has not listed the tier.
     pub unknown_folders: Option<Vec<UnknownFolder>>,
 }
 

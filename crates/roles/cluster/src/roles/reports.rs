@@ -128,7 +128,7 @@ pub struct NodeUsage {
     pub free_bytes: Option<u64>,
     /// By group.
     pub replicas: Vec<ReplicaUsage>,
-    /// The shards that it stores or has recently served. Empty unless requested, and from a node of an older version.
+    /// The shards that it stores or has recently served. Empty unless requested.
     pub shards: Vec<ShardUsage>,
 }
 

@@ -17,7 +17,7 @@ pub enum ExpiryCall {
     AcceptClock { now: Timestamp, confirms_shutdowns: bool },
     /// To the leader: count the shutdowns before `until` for these streams.
     Confirm { until: Timestamp, streams: BTreeSet<StreamUid>, is_dry_run: bool },
-    /// To the leader: the running time until a record with this arrival expires. 0.5.0 fails this call.
+    /// To the leader: the running time until a record with this arrival expires.
     TimeLeft { stream: StreamUid, arrival: Timestamp },
 }
 

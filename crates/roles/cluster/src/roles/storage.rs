@@ -88,7 +88,7 @@ pub struct PutRequest {
     pub issued: Timestamp,
     /// One per shard.
     pub items: Vec<PutItem>,
-    /// Set if the records have identities, unless the sender is an older node.
+    /// Set if the records have identities.
     pub routed_by: Option<RoutedBy>,
 }
 

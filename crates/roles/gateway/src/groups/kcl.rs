@@ -23,7 +23,7 @@ use anabranch_service::{
 use anabranch_service::{BrowseService, GroupDetail, TableService};
 use anabranch_table::kcl::{self, Lease};
 use anabranch_table::{Page, Query as TableQuery, Read, Response, TableDescription};
-use anabranch_types::{AccountId, Counter, SequenceNumber, ShardId, StreamName, Timestamp};
+use anabranch_types::{AccountId, Counter, Reason, SequenceNumber, ShardId, StreamName, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A caller that is authorized to scan a lease table. Its reads of records and its writes go through the services that
@@ -200,7 +200,9 @@ fn leases_in(page: &Page) -> impl Iterator<Item = Lease> {
 
 async fn query(gateway: &Gateway, context: &RequestContext, query: TableQuery) -> Result<Response, ApiError> {
     match coordination::query(gateway, context, Query::Table(query.into())).await? {
-        Reply::Table(result) => result.map_err(|error| ApiError::new(ErrorCode::ResourceNotFound, error.to_string())),
+        Reply::Table(result) => {
+            result.map_err(|error| ApiError::new(ErrorCode::ResourceNotFound, error.to_string()).about(Reason::Table))
+        }
         _ => Err(unexpected_reply()),
     }
 }

@@ -47,7 +47,7 @@ pub(crate) async fn read(
 }
 
 /// The reply to a read of no headers. If `row` has borrowed objects, its payload is the time from which their owner may
-/// delete them. Versions before 0.5.0 send no payload. It needs no working store.
+/// delete them. It needs no working store.
 async fn loan(replica: TierReplica<'_>, row: &TierRow) -> Result<Bytes, NodeError> {
     let map = replica.view().map(|view| view.load().map.clone()).unwrap_or_default();
     let tier = replica.tier().ok_or_else(|| corrupt("the node has no tier"))?;
@@ -84,7 +84,7 @@ pub(crate) async fn reserve(replica: TierReplica<'_>) -> Result<Bytes, NodeError
 }
 
 /// Once all adoptions are done, the payload of the reply lists the abandoned folders. If this cluster has a successor, it
-/// lists the reason instead. Versions before 0.5.0 send none.
+/// lists the reason instead.
 pub(crate) async fn adopt(replica: TierReplica<'_>) -> Result<Bytes, NodeError> {
     let tier = confirmed_tier(replica).await?;
     let map = replica.view().map(|view| view.load().map.clone()).unwrap_or_default();

@@ -47,7 +47,7 @@ impl Contents {
         for own in paths {
             let text = read_text(&own).map_err(|source| unreadable(&own, source))?;
             bytes += text.len() as u64;
-            if bytes > FILE_BYTES_MAX {
+            if bytes > FILE_BYTES_MAX as u64 {
                 let message = format!("its files have more than {FILE_BYTES_MAX} bytes");
                 return Err(unreadable(path, io::Error::new(ErrorKind::FileTooLarge, message)));
             }

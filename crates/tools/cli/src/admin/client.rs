@@ -6,7 +6,7 @@ use crate::output::note;
 use anabranch_admin_api::{
     COMPARE_MAX, ErrorBody, GROUP_RECOVER, GROUP_VERIFY, NodeStatus, ProbeResult, UPGRADE_FINISH,
 };
-use anabranch_client::{Client, ClientConfig, Connection, ErrorKind};
+use anabranch_client::{Client, ClientConfig, Connection, ErrorKind, Reason};
 use anabranch_http::BACKUP_PATH;
 use anabranch_https::{Pieces, counted, root_cause};
 use anabranch_runtime::Progress;
@@ -43,8 +43,8 @@ const TLS_FAILURES: [(&str, &str); 7] = [
     ("peer is incompatible", ""),
 ];
 
-/// The failures of a server that lacks HTTP/2.
-const NO_HTTP2: [&str; 3] = ["HTTP/2 was not negotiated", "NoApplicationProtocol", "the connection to STS failed"];
+/// The TLS library's messages for a server that lacks HTTP/2.
+const NO_HTTP2: [&str; 2] = ["HTTP/2 was not negotiated", "NoApplicationProtocol"];
 
 type Response = (StatusCode, Bytes);
 
@@ -57,10 +57,12 @@ pub enum CallError {
     /// The credentials, the CA file or the TLS settings are wrong.
     #[error("{0}")]
     Settings(String),
+    #[error("{0}")]
+    RoleNotAssumed(String),
     #[error("{endpoint} is not ready to report its status: {}", reasons.join("; "))]
     NotReady { endpoint: String, reasons: Vec<String> },
     #[error("{endpoint} rejected the request: {message}")]
-    Rejected { endpoint: String, code: String, message: String },
+    Rejected { endpoint: String, code: String, message: String, reason: Option<Reason> },
     /// The response came from another program or an incompatible version.
     #[error("unexpected response from {endpoint}, which may be an older node or another program: {reason}")]
     NotANode { endpoint: String, reason: String },
@@ -82,7 +84,7 @@ impl CallError {
         let codes = ["InvalidSignature", "UnrecognizedClient", "ExpiredToken", "AccessDenied"];
         match self {
             CallError::Rejected { code, .. } => codes.iter().any(|start| code.starts_with(start)),
-            CallError::Settings(text) => text.starts_with("cannot assume"),
+            CallError::RoleNotAssumed(_) => true,
             _ => false,
         }
     }
@@ -96,6 +98,7 @@ impl CallError {
             CallError::NoHttp2(_)
             | CallError::NotANode { .. }
             | CallError::Settings(_)
+            | CallError::RoleNotAssumed(_)
             | CallError::Aborted(_)
             | CallError::NoReport(_)
             | CallError::TimedOut(_) => false,
@@ -106,8 +109,11 @@ impl CallError {
 impl From<anabranch_client::Error> for CallError {
     fn from(error: anabranch_client::Error) -> Self {
         let text = error.to_string();
+        let is_settings = matches!(error.kind(), ErrorKind::Config | ErrorKind::Denied);
         match TLS_FAILURES.iter().find(|(failure, _)| text.contains(failure)) {
-            _ if matches!(error.kind(), ErrorKind::Config | ErrorKind::Denied) => CallError::Settings(text),
+            _ if is_settings && error.reason() == Some(Reason::RoleNotAssumed) => CallError::RoleNotAssumed(text),
+            _ if is_settings => CallError::Settings(text),
+            _ if error.reason() == Some(Reason::StsUnreachable) => CallError::NoHttp2(text),
             _ if NO_HTTP2.iter().any(|failure| text.contains(failure)) => CallError::NoHttp2(text),
             Some((_, remedy)) => CallError::Settings(text + remedy),
             None => CallError::Unreachable(text),
@@ -310,7 +316,9 @@ fn body_of(endpoint: &str, (status, body): Response) -> Result<Bytes, CallError>
     }
     let endpoint = endpoint.to_owned();
     Err(match (serde_json::from_slice(&body), serde_json::from_slice(&body)) {
-        (Ok(ErrorBody { error, message }), _) => CallError::Rejected { endpoint, code: error, message },
+        (Ok(ErrorBody { error, message, reason }), _) => {
+            CallError::Rejected { endpoint, code: error, message, reason: reason.as_deref().and_then(Reason::parse) }
+        }
         (_, Ok(ProbeResult { reasons, .. })) => CallError::NotReady { endpoint, reasons },
         _ => CallError::NotANode { endpoint, reason: format!("HTTP status {status}") },
     })

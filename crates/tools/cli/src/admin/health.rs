@@ -176,6 +176,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_wait_outlasts_a_slow_start() {
         let starting = || CallError::Rejected {
+            reason: None,
             endpoint: "n1".to_owned(),
             code: "Unavailable".to_owned(),
             message: "the node is starting".to_owned(),

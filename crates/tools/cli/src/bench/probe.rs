@@ -52,5 +52,5 @@ async fn put(client: &Client, stream: &str, key: u64) -> Result<(), Error> {
 
 /// An election has the same error code.
 fn is_full(error: &Error) -> bool {
-    ["the disk is nearly full", "the log is full"].iter().any(|reason| error.to_string().contains(reason))
+    error.reason() == Some(anabranch_client::Reason::DiskFull)
 }

@@ -17,7 +17,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file anabranch/v1/common.proto.
  */
 export const file_anabranch_v1_common: GenFile = /*@__PURE__*/
-  fileDesc("ChlhbmFicmFuY2gvdjEvY29tbW9uLnByb3RvEgxhbmFicmFuY2gudjEiMAoJU3RyZWFtUmVmEg4KBG5hbWUYASABKAlIABINCgNhcm4YAiABKAlIAEIECgJieSIhCgNUYWcSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJIioKDEhhc2hLZXlSYW5nZRINCgVzdGFydBgBIAEoCRILCgNlbmQYAiABKAkipQIKBVNoYXJkEhAKCHNoYXJkX2lkGAEgASgJEhwKD3BhcmVudF9zaGFyZF9pZBgCIAEoCUgAiAEBEiUKGGFkamFjZW50X3BhcmVudF9zaGFyZF9pZBgDIAEoCUgBiAEBEjIKDmhhc2hfa2V5X3JhbmdlGAQgASgLMhouYW5hYnJhbmNoLnYxLkhhc2hLZXlSYW5nZRIgChhzdGFydGluZ19zZXF1ZW5jZV9udW1iZXIYBSABKAkSIwoWZW5kaW5nX3NlcXVlbmNlX251bWJlchgGIAEoCUgCiAEBQhIKEF9wYXJlbnRfc2hhcmRfaWRCGwoZX2FkamFjZW50X3BhcmVudF9zaGFyZF9pZEIZChdfZW5kaW5nX3NlcXVlbmNlX251bWJlciJlCgVFcnJvchIMCgRjb2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkSDQoFZmllbGQYAyABKAkSLgoLcmV0cnlfYWZ0ZXIYBCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24iWQoHVHJpbUdhcBIcChRsYXN0X3NlcXVlbmNlX251bWJlchgBIAEoCRIwCgxsYXN0X2Fycml2YWwYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wYgZwcm90bzM", [file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChlhbmFicmFuY2gvdjEvY29tbW9uLnByb3RvEgxhbmFicmFuY2gudjEiMAoJU3RyZWFtUmVmEg4KBG5hbWUYASABKAlIABINCgNhcm4YAiABKAlIAEIECgJieSIhCgNUYWcSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJIioKDEhhc2hLZXlSYW5nZRINCgVzdGFydBgBIAEoCRILCgNlbmQYAiABKAkipQIKBVNoYXJkEhAKCHNoYXJkX2lkGAEgASgJEhwKD3BhcmVudF9zaGFyZF9pZBgCIAEoCUgAiAEBEiUKGGFkamFjZW50X3BhcmVudF9zaGFyZF9pZBgDIAEoCUgBiAEBEjIKDmhhc2hfa2V5X3JhbmdlGAQgASgLMhouYW5hYnJhbmNoLnYxLkhhc2hLZXlSYW5nZRIgChhzdGFydGluZ19zZXF1ZW5jZV9udW1iZXIYBSABKAkSIwoWZW5kaW5nX3NlcXVlbmNlX251bWJlchgGIAEoCUgCiAEBQhIKEF9wYXJlbnRfc2hhcmRfaWRCGwoZX2FkamFjZW50X3BhcmVudF9zaGFyZF9pZEIZChdfZW5kaW5nX3NlcXVlbmNlX251bWJlciJ1CgVFcnJvchIMCgRjb2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkSDQoFZmllbGQYAyABKAkSLgoLcmV0cnlfYWZ0ZXIYBCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDgoGcmVhc29uGAUgASgJIlkKB1RyaW1HYXASHAoUbGFzdF9zZXF1ZW5jZV9udW1iZXIYASABKAkSMAoMbGFzdF9hcnJpdmFsGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcGIGcHJvdG8z", [file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * Identifies a stream.
@@ -203,6 +203,14 @@ export type Error = Message<"anabranch.v1.Error"> & {
    * @generated from field: google.protobuf.Duration retry_after = 4;
    */
   retryAfter?: Duration | undefined;
+
+  /**
+   * Tells apart errors that share a code, such as "Stream" and "ConsumerGroup" for a missing resource. It can be empty,
+   * and later releases add names.
+   *
+   * @generated from field: string reason = 5;
+   */
+  reason: string;
 };
 
 /**

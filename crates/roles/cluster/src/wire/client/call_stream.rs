@@ -2,7 +2,7 @@
 //!
 //! A call of its own costs more than a small put or read: headers, authentication, tasks and several system calls. On a
 //! stream, each call has a tag, and replies arrive in any order. The stream opens in the background. Until it is open,
-//! and with a node of an older version, each call is unary.
+//! each call is unary.
 
 use super::Common;
 use super::connection::Connection;

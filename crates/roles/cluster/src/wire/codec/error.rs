@@ -49,10 +49,14 @@ pub(in crate::wire) fn error_in(error: proto::NodeError) -> Result<NodeError, Co
     })
 }
 
+/// Nodes of 0.7.0 send and compare only these texts.
 fn cause_in(message: String) -> Cause {
     use Cause::{Fetching, Forming, NoGroup, NoMemory, Overloaded, PlaintextRejected, StaleRouting, TablesBusy};
     if let Some(details) = message.strip_prefix(&Cause::UnreadableObject(String::new()).to_string()) {
         return Cause::UnreadableObject(details.to_owned());
+    }
+    if ["the disk is nearly full", "the log is full"].iter().any(|start| message.starts_with(start)) {
+        return Cause::Full(message);
     }
     let known = [Overloaded, Fetching, PlaintextRejected, StaleRouting, TablesBusy, NoGroup, NoMemory, Forming];
     known.into_iter().find(|cause| cause.to_string() == message).unwrap_or(Cause::Other(message))

@@ -10,7 +10,7 @@ use anabranch_catalog::{Shard, ShardFilter, StreamMap};
 use anabranch_service::{ApiError, Checkpoint, ErrorCode, GroupStart, StreamSelector};
 use anabranch_table::kcl::{self, Lease};
 use anabranch_table::{Command, TableError, Write, WriteAction};
-use anabranch_types::Monotonic;
+use anabranch_types::{Monotonic, Reason};
 use futures::{StreamExt, TryStreamExt};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -117,7 +117,7 @@ impl Caller<'_> {
                 writes.len(),
                 error.message
             );
-            return Err(ApiError { message: message.into(), ..error });
+            return Err(ApiError { message: message.into(), ..error }.about(Reason::KclApplication));
         }
         Ok(())
     }
@@ -174,12 +174,14 @@ fn write_failed(error: TableError) -> ApiError {
             }
             Some(cause) => write_failed(cause),
         },
-        TableError::TableNotFound(_) => ApiError::new(ErrorCode::ResourceNotFound, error.to_string()),
+        TableError::TableNotFound(_) => {
+            ApiError::new(ErrorCode::ResourceNotFound, error.to_string()).about(Reason::Table)
+        }
         TableError::QuotaExceeded => ApiError::new(ErrorCode::LimitExceeded, error.to_string()),
         error => ApiError::new(ErrorCode::InvalidArgument, error.to_string()),
     }
 }
 
 fn rejected(code: ErrorCode, table: &str, cause: &str) -> ApiError {
-    ApiError::new(code, format!("KCL application {table} {cause}."))
+    ApiError::new(code, format!("KCL application {table} {cause}.")).about(Reason::KclApplication)
 }

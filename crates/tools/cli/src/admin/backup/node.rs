@@ -81,7 +81,8 @@ impl Node for RetryingNode {
                     self.rejected.notify_one();
                 }
                 if !error.is_retryable() || !self.has_responded.get() || env.clock.monotonic() >= until {
-                    return Err(BackupError::of_call(error.to_string()));
+                    let reason = if let CallError::Rejected { reason, .. } = error { reason } else { None };
+                    return Err(BackupError::of_call(reason, error.to_string()));
                 }
                 if pause == PAUSE_MAX {
                     note(&format!("{error}; retrying"));
