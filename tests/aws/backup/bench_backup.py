@@ -112,7 +112,7 @@ def many_streams(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         with _cluster(tmp_path / build) as (_, anabranch):
             seconds[build] = _timed(anabranch, "restore")
     if "baseline" in seconds:
-        print(f"restore: {seconds['baseline'] / seconds['current']:.1f} times as fast (target against 0.3.0: 5)")
+        print(f"restore: {seconds['baseline'] / seconds['current']:.1f} times as fast as the baseline")
 
 
 def one_large_stream(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

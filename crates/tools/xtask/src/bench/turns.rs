@@ -10,14 +10,13 @@ use super::deployment::Deployment;
 use super::tables::{self, number};
 use super::traffic::Traffic;
 use super::{Harness, Options, Suite, anabranch, job, measure};
-use crate::workspace::{self, Workspace};
+use crate::workspace::Workspace;
 use anyhow::{Context, ensure};
 use costs::{Costs, Ratio, ThreadTimes};
 use rows::Row;
 use rustix::process::Signal;
 use serde_json::Value;
 use std::path::Path;
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 pub use rows::SHARED_NAMES;
@@ -29,13 +28,15 @@ const TRIAL_TURNS: usize = 2;
 const RESUME_TIME: Duration = Duration::from_millis(25);
 /// A subscription ends after five minutes, and the load generator does not renew it.
 const CLIENT_AGE_MAX: Duration = Duration::from_secs(240);
-const HEAD: [&str; 8] =
-    ["row", "load", "CPU µs/record", "ratio", "target", "client CPU µs/record", "bytes between nodes/record", "other"];
+/// The server may need this much of the baseline's CPU time, plus the ratio's error.
+const RATIO_MAX: f64 = 1.05;
+const HEAD: [&str; 7] =
+    ["row", "load", "CPU µs/record", "ratio", "client CPU µs/record", "bytes between nodes/record", "other"];
 
 /// The baseline's cluster, and that of the server under test.
 type Pair = [Deployment; 2];
 
-/// Prints and saves the table. Fails if the baseline is the release that the targets assume, and one is missed.
+/// Prints and saves the table. Fails if a row is clearly worse than with the baseline.
 pub fn run(workspace: &Workspace, suite: Suite, options: Options) -> anyhow::Result<()> {
     let rows = rows::select(&options.only)?;
     let mut harness = Harness::prepare(workspace, suite, options)?;
@@ -43,21 +44,21 @@ pub fn run(workspace: &Workspace, suite: Suite, options: Options) -> anyhow::Res
     job::write_certificate(&harness.folder)?;
 
     let baseline = harness.options.baseline.as_ref().unwrap_or(&harness.server);
-    let version = workspace::stdout_of(Command::new(baseline).arg("--version"))?;
-    let has_targets = version.contains(rows::BASELINE_VERSION) && !harness.options.links.are_shaped();
+    let is_judged = !harness.options.trial && !harness.options.links.are_shaped();
 
     let mut lines = Vec::new();
-    let mut missed = Vec::new();
+    let mut worse = Vec::new();
     for sharing in rows.chunk_by(Row::shares_clusters) {
         let mut pair = start(&harness, baseline, &sharing[0])?;
         for row in sharing {
             let failed = || format!("{} failed; the servers' logs are in {}/logs", row.name, harness.folder.display());
             let costs = take_turns(&harness, &mut pair, row).with_context(failed)?;
             let ratio = Ratio::of(&costs);
-            let target = row.target.filter(|_| has_targets);
-            missed.extend(target.filter(|target| ratio.typical > *target).map(|_| row.name));
+            if is_judged && ratio.typical - ratio.error > RATIO_MAX {
+                worse.push(row.name);
+            }
 
-            let line = cells(row, &costs, ratio, target);
+            let line = cells(row, &costs, ratio);
             eprintln!("   {}", line.join("; "));
             lines.push(line);
         }
@@ -67,7 +68,7 @@ pub fn run(workspace: &Workspace, suite: Suite, options: Options) -> anyhow::Res
     let path = harness.folder.join("turns.md");
     std::fs::write(&path, &text)?;
     println!("{text}\nsaved as {}", path.display());
-    ensure!(missed.is_empty() || harness.options.trial, "missed targets: {}", missed.join(", "));
+    ensure!(worse.is_empty(), "over {RATIO_MAX} times the baseline's CPU time: {}", worse.join(", "));
     Ok(())
 }
 
@@ -155,7 +156,7 @@ fn take_turn(cluster: &mut Deployment, costs: &mut Costs) -> anyhow::Result<()> 
     Ok(())
 }
 
-fn cells(row: &Row, costs: &[Costs; 2], ratio: Ratio, target: Option<f64>) -> Vec<String> {
+fn cells(row: &Row, costs: &[Costs; 2], ratio: Ratio) -> Vec<String> {
     let both = |figure: fn(&Costs) -> Option<f64>| {
         Some(format!("{} / {}", number(figure(&costs[0])?), number(figure(&costs[1])?)))
     };
@@ -170,7 +171,6 @@ fn cells(row: &Row, costs: &[Costs; 2], ratio: Ratio, target: Option<f64>) -> Ve
         row.title.to_owned(),
         both(|own| Some(own.server_us / own.records)).unwrap_or_default(),
         format!("{:.2} ± {:.2}", ratio.typical, ratio.error),
-        target.map(|most| format!("≤ {most}")).unwrap_or_default(),
         both(|own| Some(own.client_us / own.records)).unwrap_or_default(),
         both(|own| Some(own.peer_bytes? as f64 / own.records)).unwrap_or_default(),
         others.join(", "),

@@ -1,4 +1,4 @@
-//! The loads of `bench turns`, with their targets.
+//! The loads of `bench turns`.
 
 use crate::bench::deployment::{self, Deployment};
 use crate::bench::job;
@@ -6,8 +6,6 @@ use crate::bench::loads::System;
 use anyhow::ensure;
 use std::collections::BTreeSet;
 
-/// The release that the targets assume as the baseline.
-pub const BASELINE_VERSION: &str = "0.5.0";
 /// The rows that `--only` also selects in `bench quick` and `bench compare`.
 pub const SHARED_NAMES: [&str; 3] = ["empty-poll", "fan-out", "shards"];
 /// The load generator counts deliveries only for `--seconds`, so no row may reach them.
@@ -26,8 +24,6 @@ pub struct Row {
     pub turns: usize,
     pub system: System,
     pub shards: u32,
-    /// The highest ratio of the CPU times.
-    pub target: Option<f64>,
 }
 
 pub const PUT: Row = row("put", "PutRecords of 500", "aws-turns --callers 6 --rounds 2", 4);
@@ -47,11 +43,11 @@ const ROWS: &[Row] = &[
     row("grpc-burst", "The same, 3 applications", "turns --records 2000 --callers 3 --applications 3", 4),
     row("grpc-paced", "Producer, 500 records, 3 applications", "turns --applications 3", 12),
     row("grpc-light", "Producer, single records, 3 applications", "turns --records 1 --rounds 12 --applications 3", 14),
-    row("saturated", "24 writers without pauses, 3 subscribers", SATURATED, 2).at_most(0.75),
+    row("saturated", "24 writers without pauses, 3 subscribers", SATURATED, 2),
     row(STORED, "PutRecords of 500, new nodes", PUT.turn, 2),
     row(ENCRYPTED, "Encrypted aggregates of 5 kB, new nodes", AGGREGATES, 2),
-    row("steady", "4 shards, `put` of 1,000 records/s", "steady-turns --records 500", 2).limited(4).at_most(0.45),
-    row("medium", "16 shards, PutRecords of 10", "aws-turns --records 10 --rounds 6", 14).limited(16).at_most(0.75),
+    row("steady", "4 shards, `put` of 1,000 records/s", "steady-turns --records 500", 2).limited(4),
+    row("medium", "16 shards, PutRecords of 10", "aws-turns --records 10 --rounds 6", 14).limited(16),
     row("fan-out", "64 shards, no subscriber", "aws-turns", 12).unlimited(64),
     row("fan-out", "64 shards, 2 subscribers", "aws-turns --applications 2", 12).unlimited(64),
     row("fan-out", "64 shards, 4 subscribers", "aws-turns --applications 4", 12).unlimited(64),
@@ -72,7 +68,7 @@ pub fn select(only: &[String]) -> anyhow::Result<Vec<Row>> {
 }
 
 const fn row(name: &'static str, title: &'static str, turn: &'static str, turns: usize) -> Row {
-    Row { name, title, turn, turns, system: System::DefaultLimits, shards: job::SHARDS, target: None }
+    Row { name, title, turn, turns, system: System::DefaultLimits, shards: job::SHARDS }
 }
 
 impl Row {
@@ -106,10 +102,6 @@ impl Row {
         (self.system, self.shards) == (next.system, next.shards) && !self.counts_files() && !next.counts_files()
     }
 
-    const fn at_most(self, ratio: f64) -> Row {
-        Row { target: Some(ratio), ..self }
-    }
-
     const fn limited(self, shards: u32) -> Row {
         Row { shards, ..self }
     }
@@ -124,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn released_row_names_select_rows_and_an_unknown_one_gets_the_list() {
+    fn shared_names_select_rows_and_an_unknown_one_gets_the_list() {
         assert_eq!(SHARED_NAMES.map(|name| select(&[name.to_owned()]).unwrap().len()), [1, 3, 2]);
         let error = select(&["pace".to_owned()]).unwrap_err().to_string();
         assert!(error.contains("\"pace\"") && error.contains("\"grpc-paced\""), "{error}");
