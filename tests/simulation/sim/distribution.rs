@@ -5,6 +5,7 @@
 use crate::client::{PutOutcome, RESPONSE_TIMEOUT, World, context, outcomes};
 use crate::client_port::NoResponse;
 use crate::node::Serving;
+use anabranch_catalog::{BeginReshard, ReshardStep, Shard};
 use anabranch_cluster::propose;
 use anabranch_service::{
     Kinesis, Numbering, PutEntry, PutRecords, RequestContext, StreamSelector, UpdateStreamRecordDistributionStrategy,

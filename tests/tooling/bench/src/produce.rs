@@ -72,6 +72,7 @@ async fn open(connection: &Connection, stream: &str, packed: bool) -> anyhow::Re
         writer_id: requests::random_data(16),
         packed,
         unique_numbers: true,
+        ..ProduceOpen::default()
     };
     Link::open(connection, PATH, frame(&ProduceRequest { step: Some(Step::Open(open)) })).await
 }

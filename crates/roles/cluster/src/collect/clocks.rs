@@ -154,7 +154,7 @@ mod tests {
         let now = Timestamp::from_millis(1_742_000_000_000);
         let gap = Duration::from_secs(200_000);
         let node = |deletion, stepped| {
-            let delay = anabranch_runtime::ExpiryDelay { deletion, stepped, ..Default::default() };
+            let delay = anabranch_runtime::ExpiryDelay { deletion, stepped };
             WallTimes { delay, ..WallTimes::steady(now) }
         };
         let new = node(Duration::from_millis(now.as_millis()), Duration::ZERO);

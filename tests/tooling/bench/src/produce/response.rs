@@ -67,6 +67,7 @@ mod tests {
             credits: Some(v1::ProduceCredits { records: 2, bytes: 300 }),
             packed: true,
             stored_ranges: vec![v1::ProduceStoredRange { numbers: vec![4, 9], ..Default::default() }],
+            ..v1::ProduceResponse::default()
         };
         let decoded = Response::decode(&*sent.encode_to_vec()).expect("the same fields");
         assert_eq!(decoded.stored, [Stored { number: 7 }]);
