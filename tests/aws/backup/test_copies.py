@@ -3,6 +3,7 @@
 import json
 
 import clients
+import iam_roles
 import programs
 import pytest
 import tiered
@@ -81,13 +82,40 @@ def a_copy_has_the_checkpoints_and_the_policy_but_no_consumer_queue_or_channel(s
             )
 
         done = run.run("backup", "restore", tmp_path / "backups", *AS_COPY)
-        assert done.returncode == 0 and b"Identity policies that name orders do not apply" in done.stderr, done.stderr
+        assert done.returncode == 0 and b"An Allow that names orders" in done.stderr, done.stderr
         assert attached(arn) == (True, 1)
         assert attached(arn.replace("orders", "copy")) == (True, 0)
         assert run.output("queue", "ls").count(b"jobs") == 1
         assert len(client.list_channels()["ChannelSummaries"]) == 1
         for stream in ("copy", "orders"):
             assert run.output("consume", stream, "--group=billing", "--count=2") == numbered([1, 2])
+
+
+def a_copy_is_refused_while_it_would_escape_a_denial_of_reads(tmp_path):
+    def deny(action, name):
+        return iam_roles.allow(action, Effect="Deny", Resource=f"arn:aws:kinesis:*:*:stream/{name}")
+
+    everything = iam_roles.allow("kinesis:*", Resource="*")
+    users = iam_roles.users_file()
+    users["users"][0]["policies"] = ["reader"]
+    users["policies"] |= {
+        "reader": iam_roles.policy(everything, deny("kinesis:Get*", "orders*")),
+        "app": iam_roles.policy(everything, deny("kinesis:SubscribeToShard", "orders*/consumer/*")),
+        "assume": iam_roles.policy(everything, deny("kinesis:DeleteStream", "orders")),
+    }
+    with iam_roles.Server(tmp_path, users) as server:
+        run = Commands(server.api, AWS_ACCESS_KEY_ID="admin", AWS_SECRET_ACCESS_KEY="admin")
+        run.output("put", server.create("orders"), stdin=numbered(range(3)))
+        run.output("backup", "create", tmp_path / "backups")
+
+        error = run.error("backup", "restore", tmp_path / "backups", *AS_COPY)
+        assert "the policies of alice, app, brief, closed, partner deny reads of orders" in error, error
+        assert server.kinesis().list_streams()["StreamNames"] == ["orders"]
+
+        run.output("backup", "restore", tmp_path / "backups", "--stream=orders", "--as=orders-copy")
+        for keys, expected in [(iam_roles.ALICE, "AccessDeniedException"), (iam_roles.BOB, "ok")]:
+            start = {"StreamName": "orders-copy", "ShardId": "shardId-000000000000", "ShardIteratorType": "LATEST"}
+            assert iam_roles.outcome(server.kinesis(keys).get_shard_iterator, **start) == expected
 
 
 def an_unfinished_copy_continues_only_from_its_own_source(start_node, tmp_path):

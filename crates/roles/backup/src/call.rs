@@ -90,6 +90,8 @@ pub(crate) enum Call {
     ExportAges,
     /// As [`anabranch_cluster::BackupCall::PauseExpiry`]. `FinishRestore` ends the pause.
     PauseExpiry(StreamUid, Timestamp),
+    /// Fails if the copy of a stream would escape a `Deny` of reads in an identity policy.
+    CheckCopy { original: String, copy: String },
 }
 
 /// Chooses among the replicas' pages from one counter: the first with chunks, or else the shortest gap.

@@ -8,6 +8,7 @@ mod authorized_gateway;
 mod browse;
 mod cloudwatch;
 mod coordination;
+mod copies;
 mod identity;
 mod policy_cache;
 mod probe;

@@ -1,7 +1,7 @@
 //! Combines identity and resource policies into a decision.
 
 use crate::policy::{Policy, Verdict};
-use crate::request::Request;
+use crate::request::{Request, Resource};
 use std::borrow::Borrow;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,6 +57,13 @@ pub fn decide<P: Borrow<Policy>>(
 /// As for [`decide`].
 pub fn decide_trust(identity: Option<&[Policy]>, trust: &Policy, request: &Request<'_>) -> Result<(), Denial> {
     if trust.admits(request) { decide(identity, Some(trust), request) } else { Err(Denial::NotAllowed) }
+}
+
+/// Whether a `Deny` in `identity` names the request's action and resource, and none that is as strict names `other`.
+pub fn escapes_denial(identity: &[Policy], request: &Request<'_>, other: Resource<'_>) -> bool {
+    let other = Request { resource: other, ..*request };
+    let denials = |request| identity.iter().flat_map(move |policy| policy.denial_conditions(request));
+    denials(request).any(|own| !denials(&other).any(|theirs| theirs.iter().all(|condition| own.contains(condition))))
 }
 
 /// False only if the identity policies and the session policy allow `action` on no resource at all.

@@ -32,7 +32,7 @@ mod warnings;
 #[cfg(test)]
 mod tests;
 
-pub use decision::{Denial, decide, decide_trust, is_ever_allowed};
+pub use decision::{Denial, decide, decide_trust, escapes_denial, is_ever_allowed};
 pub use error::{BrokenRule, InvalidPolicy};
 pub use json::Position;
 pub use policy::Policy;

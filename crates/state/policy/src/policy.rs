@@ -126,6 +126,13 @@ impl Policy {
         })
     }
 
+    /// The conditions of each `Deny` that names the request's action and resource.
+    pub(crate) fn denial_conditions(&self, request: &Request<'_>) -> impl Iterator<Item = &[Condition]> {
+        let denials =
+            self.naming(request.action).filter(|one| one.effect == Effect::Deny && one.names_resource(request));
+        denials.map(|one| one.conditions.as_slice())
+    }
+
     fn naming(&self, action: &str) -> impl Iterator<Item = &Statement> {
         self.statements.iter().filter(move |one| one.actions.has(action))
     }
@@ -175,6 +182,15 @@ impl Statement {
         Ok(Statement { effect, principals: Some(principals), actions: globs(&actions), resources: None, conditions })
     }
 
+    fn names_resource(&self, request: &Request<'_>) -> bool {
+        self.resources.as_ref().is_none_or(|set| {
+            let any_account = self.effect.restricts(set.is_negated);
+            let matches =
+                |pattern: &ResourcePattern| pattern.matches(request.service(), &request.resource, any_account);
+            set.has(request, self.effect, ResourcePattern::parse, matches)
+        })
+    }
+
     /// Matches the principals as a statement with `effect` does.
     fn applies_to(&self, request: &Request<'_>, effect: Effect) -> bool {
         let applies_to_caller = |principals: &Vec<Principal>| {
@@ -182,14 +198,8 @@ impl Statement {
                 .iter()
                 .any(|principal| principal.applies_to_caller(effect, request, self.effect.restricts(false)))
         };
-        let has_resource = |set: &Alternatives<ResourcePattern>| {
-            let any_account = self.effect.restricts(set.is_negated);
-            let matches =
-                |pattern: &ResourcePattern| pattern.matches(request.service(), &request.resource, any_account);
-            set.has(request, self.effect, ResourcePattern::parse, matches)
-        };
         self.actions.has(request.action)
-            && self.resources.as_ref().is_none_or(has_resource)
+            && self.names_resource(request)
             && self.principals.as_ref().is_none_or(applies_to_caller)
             && self.conditions.iter().all(|condition| condition.holds(request, self.effect))
     }

@@ -33,6 +33,10 @@ impl Job<'_> {
             return self.check_empty(node, target, manifest, state).await;
         }
 
+        if let (Some(copy), Some(original)) = (&options.new_name, options.streams.first()) {
+            node.run(Call::CheckCopy { original: original.clone(), copy: copy.to_string() }, &[]).await?;
+        }
+
         let names = options.names();
         match check_streams(node, state, &names).await {
             Ok(()) => Ok(Vec::new()),

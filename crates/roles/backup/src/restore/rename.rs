@@ -85,8 +85,8 @@ impl Job<'_> {
 
         let original = &source.stream.name;
         self.warn(format!(
-            "{name} gets any resource policy of {original}, but no registered consumer, queue or channel. Identity \
-             policies that name {original} do not apply to it, including those that deny access"
+            "{name} gets any resource policy of {original}, but no registered consumer, queue or channel. An Allow \
+             that names {original} in an identity policy does not apply to it"
         ));
         Ok(())
     }

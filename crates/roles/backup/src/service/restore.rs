@@ -53,6 +53,7 @@ impl BackupService {
     async fn serve_without_reply(&self, call: Call, payload: &Bytes) -> Result<(), CallFailed> {
         match call {
             Call::CheckStreams { names, shards, on_demand } => self.check_streams(&names, shards, on_demand).await,
+            Call::CheckCopy { original, copy } => self.check_copy(&original, &copy),
             Call::BeginRestore { backup, generation } => self.begin_restore(backup, generation, payload).await,
             Call::BeginStreamRestore { backup, generation, names } => {
                 self.begin_stream_restore(backup, generation, &names).await
@@ -173,6 +174,19 @@ impl BackupService {
         Ok(())
     }
 
+    fn check_copy(&self, original: &str, copy: &str) -> Result<(), CallFailed> {
+        let name = |name| StreamName::new(name).map_err(rejected);
+        let denied = self.gateway.denied_only(&self.context(), &name(original)?, &name(copy)?);
+        if denied.is_empty() {
+            return Ok(());
+        }
+        let denied = Vec::from_iter(denied).join(", ");
+        Err(rejected(format!(
+            "the policies of {denied} deny reads of {original}, but would not cover its copy: add {copy} to each \
+             such Deny in the users file, or choose a name that they cover"
+        )))
+    }
+
     async fn check_keys(&self, image: &Image) -> Result<Bytes, CallFailed> {
         let map = image.load().map_err(rejected)?;
         for stream in map.streams() {
@@ -224,9 +238,9 @@ impl BackupService {
         self.remove_cancelled_tables(&map, generation).await
     }
 
-    async fn coordinate(&self, command: CoordinationCommand) -> Result<(), CallFailed> {
-        // Only the deadline matters: nothing is authorized, and no ARN is printed.
-        let context = RequestContext {
+    /// Only the account and the deadline matter: no caller is authorized, and no ARN is printed.
+    fn context(&self) -> RequestContext {
+        RequestContext {
             request_id: RequestId(self.env.random.u128()),
             principal: Principal::of_access_key(""),
             account: self.account,
@@ -236,8 +250,11 @@ impl BackupService {
             spans: std::collections::BTreeMap::new(),
             stream_uid: None,
             outflow: None,
-        };
-        match self.gateway.import_coordination(&context, command).await {
+        }
+    }
+
+    async fn coordinate(&self, command: CoordinationCommand) -> Result<(), CallFailed> {
+        match self.gateway.import_coordination(&self.context(), command).await {
             Ok(Reply::NotImported(reason)) => Err(rejected(format!("cannot restore tables and groups: {reason}"))),
             Ok(_) => Ok(()),
             Err(error) => Err(CallFailed::Unavailable(error.message.into_owned())),

@@ -23,6 +23,11 @@ pub trait Identities: Send + Sync + 'static {
         !name.contains(char::is_whitespace)
     }
 
+    /// The users and roles that are known by name.
+    fn all(&self) -> Vec<Identity> {
+        Vec::new()
+    }
+
     /// Whether a session can have this role.
     fn has_role(&self, _name: &str) -> bool {
         false

@@ -127,3 +127,24 @@ fn invalid_identity_policies_are_rejected() {
     let variable = r#""Effect": "Deny", "Action": "*", "Resource": "arn:aws:kinesis:*:*:stream/${aws:userid}""#;
     assert!(of(variable).starts_with("Policy variables other than "));
 }
+
+#[test]
+fn another_name_escapes_a_denial_unless_one_that_is_as_strict_names_it() {
+    const PLAIN: &str = r#", "Condition": {"Bool": {"aws:SecureTransport": "false"}}"#;
+    let deny = |name: &str, condition: &str| {
+        let fields = format!(r#""Effect": "Deny", "Action": "*", "Resource": "arn:aws:kinesis:*:*:stream/{name}""#);
+        Policy::parse_identity(&statement(&(fields + condition))).expect("valid")
+    };
+    let copy = Resource::Named { account: account(), path: "stream/orders-copy" };
+    for (policies, escapes) in [
+        (vec![deny("orders", "")], true),
+        (vec![deny("orders", PLAIN)], true),
+        (vec![deny("orders", ""), deny("orders-copy", PLAIN)], true),
+        (vec![deny("orders", PLAIN), deny("orders-copy", PLAIN)], false),
+        (vec![deny("orders", PLAIN), deny("orders-copy", "")], false),
+        (vec![deny("orders*", "")], false),
+        (vec![deny("other", "")], false),
+    ] {
+        assert_eq!(crate::escapes_denial(&policies, &Call::default().request(), copy), escapes, "{policies:?}");
+    }
+}
