@@ -1,4 +1,4 @@
-"""What `/status` and `/metrics` show to a caller without credentials."""
+"""What `/status` and `/metrics` show to a caller without credentials, or without the right to list streams."""
 
 import json
 import ssl
@@ -10,7 +10,7 @@ import pytest
 import servers
 from cluster import wait_until
 from data_commands import Commands
-from iam_roles import ALICE, users_file
+from iam_roles import ALICE, BOB, users_file
 from teams import Server
 from upgrading import configure, run_older_build, wait_for_upgrade
 
@@ -20,7 +20,10 @@ STREAM, GROUP = "takeover", "planner"
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory) -> Iterator[Server]:
-    with Server(tmp_path_factory.mktemp("server"), users_file()) as server:
+    users = users_file()
+    # Alice may list the streams, and Bob may not.
+    users["users"][0]["policies"] = ["app"]
+    with Server(tmp_path_factory.mktemp("server"), users) as server:
         commands = Commands(server.api, **OPERATOR)
         commands.output("stream", "create", STREAM)
         commands.output("put", STREAM, stdin=b"1\n2\n")
@@ -34,9 +37,9 @@ def _get(server: Server, url: str, keys: tuple[str, str] | None = None) -> httpx
     return httpx.get(url, auth=keys, verify=trust, trust_env=False, timeout=clients.CALL_SECONDS_MAX)
 
 
-def a_status_without_valid_credentials_has_nodes_and_replicas_but_no_stream(server):
+def a_status_without_the_right_to_list_streams_has_nodes_and_replicas_but_no_stream(server):
     for port in (server.api, server.tls):
-        for keys in (None, ("alice", "wrong")):
+        for keys in (None, ("alice", "wrong"), BOB[:2]):
             response = _get(server, f"{port}/status", keys)
             status = response.json()
             assert status["redacted"] and status["nodes"] and status["groups"][0]["replicas"]
@@ -48,7 +51,7 @@ def a_status_without_valid_credentials_has_nodes_and_replicas_but_no_stream(serv
 def the_metrics_need_credentials_only_on_the_tls_port(server):
     wait_until(lambda: GROUP in _get(server, f"{server.api}/metrics").text, "the lag of the group")
     assert GROUP in _get(server, f"{server.tls}/metrics", ALICE[:2]).text
-    for keys in (None, ("alice", "wrong")):
+    for keys in (None, ("alice", "wrong"), BOB[:2]):
         assert _get(server, f"{server.tls}/metrics", keys).status_code == 403
     assert _get(server, f"{server.tls}/health/ready").status_code == 200
 
@@ -56,8 +59,8 @@ def the_metrics_need_credentials_only_on_the_tls_port(server):
 def the_status_command_signs_and_warns_if_it_cannot(server):
     signed = Commands(server.api, **OPERATOR).run("status")
     assert STREAM.encode() in signed.stdout and signed.stderr == b""
-    for secret in ("", "wrong"):
-        done = Commands(server.api, AWS_ACCESS_KEY_ID=secret and "admin", AWS_SECRET_ACCESS_KEY=secret).run("status")
+    for key, secret in (("", ""), ("admin", "wrong"), BOB[:2]):
+        done = Commands(server.api, AWS_ACCESS_KEY_ID=key, AWS_SECRET_ACCESS_KEY=secret).run("status")
         assert b"node 1 is ready" in done.stdout and STREAM.encode() not in done.stdout
         assert b"WARNING: streams, shards and faults are hidden" in done.stderr
 

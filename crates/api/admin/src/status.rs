@@ -212,7 +212,7 @@ impl NodeStatus {
         let failures = self.groups.iter_mut().filter_map(|group| group.failure.as_mut());
         let obstacles = self.upgrade.iter_mut().flat_map(|upgrade| &mut upgrade.obstacles);
         for sentence in failures.chain(obstacles).chain(&mut self.faults).chain(&mut self.balancing.cancelled_splits) {
-            *sentence = "the details need credentials".to_owned();
+            *sentence = "the details need the right kinesis:ListStreams".to_owned();
         }
         NodeStatus { shards: Vec::new(), streams: Vec::new(), redacted: true, ..self }
     }

@@ -6,7 +6,8 @@
 //! /metrics              served       rejected
 //! /status               redacted     redacted     (rejected with `require_tls`)
 //! ```
-//! A node that accepts any credentials serves everything.
+//! A user who may not call ListStreams gets the same, except that `require_tls` does not reject its `/status`. A node
+//! that accepts any credentials serves everything.
 
 use crate::connection::ConnectionState;
 use crate::missing_service::is_for_s3;
@@ -14,6 +15,7 @@ use crate::response::{NO_MEMORY, ResponseBody, buffered, full_body};
 use crate::server::{HttpServer, reads_own_path};
 use crate::unauthenticated::is_charged;
 use anabranch_memory::BudgetExhausted;
+use anabranch_service::{ApiError, ErrorCode};
 use bytes::Bytes;
 use http::request::Parts;
 use http::{Method, Response, StatusCode};
@@ -24,6 +26,7 @@ use std::sync::Arc;
 
 const STATUS_PATH: &str = "/status";
 pub(crate) const METRICS_PATH: &str = "/metrics";
+const NEEDS_LIST_STREAMS: &str = "The metrics name all streams, so they need the right kinesis:ListStreams.";
 
 /// How much of an endpoint's content the caller may see.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -98,16 +101,22 @@ impl HttpServer {
 
         let mut endpoint = self.options.endpoints.find(path, Visibility::Full)?;
         let has_names = path == STATUS_PATH || (path == METRICS_PATH && connection.origin.is_tls);
-        if has_names
-            && has_credentials
-            && let Err(error) = self.verifier.verify_bodiless(head, connection.origin, self.env.clock.wall())
-        {
-            self.audit_denial(head, connection, &format!("http:{path}"), &error);
+        if has_names && has_credentials {
             // Redacted metrics would silence the alerts on streams, whereas a failed scrape raises one.
-            if path == METRICS_PATH || is_signed_status || self.options.require_tls {
-                return Some(self.forbid(head, connection, &error).await);
+            let has_redacted_form = path == STATUS_PATH;
+            let verdict = match self.verifier.may_list_streams(head, connection.origin, self.env.clock.wall()) {
+                Ok(false) if !has_redacted_form => Err(ApiError::new(ErrorCode::AccessDenied, NEEDS_LIST_STREAMS)),
+                verdict => verdict,
+            };
+            if let Err(error) = &verdict {
+                self.audit_denial(head, connection, &format!("http:{path}"), error);
+                if !has_redacted_form || is_signed_status || self.options.require_tls {
+                    return Some(self.forbid(head, connection, error).await);
+                }
             }
-            endpoint = self.options.endpoints.find(path, Visibility::Redacted)?;
+            if !verdict.unwrap_or(false) {
+                endpoint = self.options.endpoints.find(path, Visibility::Redacted)?;
+            }
         }
         Some(self.send_endpoint(endpoint, head, connection).await)
     }

@@ -167,13 +167,18 @@ impl Verifier {
         audit::unauthenticated(id, origin, known_key.map(String::from), action, code);
     }
 
-    /// Authenticates a request without a body, by its signature for any region or by its Basic credentials.
-    pub(crate) fn verify_bodiless(&self, parts: &Parts, origin: Origin, now: Timestamp) -> Result<(), ApiError> {
-        if self.verify_basic(parts, origin, now)?.is_some() {
-            return Ok(());
-        }
-        let empty: BodyHash = digest(&SHA256, b"").as_ref().try_into().expect("SHA-256 has 32 bytes");
-        self.verify_claim(parts, self.check_head_in(None, parts, OWN_SIGNING_NAME, now)?, &empty).map(drop)
+    /// Authenticates a request without a body, by its signature for any region or by its Basic credentials. Returns
+    /// whether its caller may list the streams.
+    pub(crate) fn may_list_streams(&self, parts: &Parts, origin: Origin, now: Timestamp) -> Result<bool, ApiError> {
+        let Verification::Full(credentials) = &self.verification else { return Ok(true) };
+        let (caller, region) = if let Some(caller) = self.verify_basic(parts, origin, now)? {
+            (caller, Region::parse("us-east-1").expect("a valid region"))
+        } else {
+            let empty: BodyHash = digest(&SHA256, b"").as_ref().try_into().expect("SHA-256 has 32 bytes");
+            let claim = self.check_head_in(None, parts, OWN_SIGNING_NAME, now)?;
+            self.verify_claim(parts, claim, &empty)?.into_caller(origin)
+        };
+        Ok(credentials.may_list_streams(&caller, self.region.as_ref().unwrap_or(&region), now))
     }
 
     /// Authenticates a streaming call by its head. Its `x-amz-content-sha256` must be `UNSIGNED-PAYLOAD`.

@@ -92,7 +92,13 @@ pub(crate) async fn run(command: AdminCommand) -> anyhow::Result<()> {
 
 /// Signs only if the node hides something, so that invalid credentials still get what is public.
 async fn status(args: &ClientArgs) -> anyhow::Result<NodeStatus> {
-    let signed = async { anyhow::Ok(args.client()?.signed_status().await?) };
+    let signed = async {
+        let status = args.client()?.signed_status().await?;
+        if status.redacted {
+            output::note("WARNING: streams, shards and faults are hidden without the right kinesis:ListStreams");
+        }
+        anyhow::Ok(status)
+    };
     match args.client_with(ClientConfig::new(args.urls()?))?.status().await {
         Err(CallError::Rejected { code, .. }) if code == "MissingAuthenticationTokenException" => signed.await,
         Ok(public) if public.redacted => Ok(signed.await.unwrap_or_else(|error| {

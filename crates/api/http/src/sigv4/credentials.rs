@@ -1,7 +1,8 @@
 //! The credentials that signatures are checked against.
 
 pub use anabranch_service::SecretKey;
-use anabranch_service::Session;
+use anabranch_service::{Principal, Session};
+use anabranch_types::{Region, Timestamp};
 use std::fmt;
 use std::sync::Arc;
 
@@ -17,6 +18,11 @@ pub trait Credentials: Send + Sync {
 
     /// Whether the static `access_key` may call admin routes. A key may if no policy restricts it.
     fn is_operator(&self, _access_key: &str) -> bool {
+        true
+    }
+
+    /// Whether the authenticated `caller` may see the names of all streams, as ListStreams shows them.
+    fn may_list_streams(&self, _caller: &Principal, _region: &Region, _now: Timestamp) -> bool {
         true
     }
 }

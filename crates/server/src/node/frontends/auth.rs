@@ -8,10 +8,11 @@ use anabranch_catalog::EXPLICIT_OPERATORS_LEVEL;
 use anabranch_cluster::{UsersFileState, ViewWatch};
 use anabranch_gateway::{AllowAll, Identities, Identity};
 use anabranch_http::{Credentials, SecretKey, Verification};
+use anabranch_policy::{Details, Request, Resource, Source, decide};
 use anabranch_runtime::Env;
 use anabranch_service::{AssumeError, AssumeRole, AuthMethod, Grant, Principal, RequestContext, RoleService, Session};
 use anabranch_sessions::{AnyRole, Directory};
-use anabranch_types::{AccountId, Monotonic};
+use anabranch_types::{AccountId, Monotonic, Region, Timestamp};
 use arc_swap::ArcSwap;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -195,6 +196,25 @@ impl Credentials for Callers {
     fn is_operator(&self, access_key: &str) -> bool {
         self.identify(&Principal::of_access_key(access_key)).is_some_and(|identity| identity.policies.is_none())
     }
+
+    fn may_list_streams(&self, caller: &Principal, region: &Region, now: Timestamp) -> bool {
+        self.identify(caller).is_some_and(|identity| {
+            let request = Request {
+                action: "kinesis:ListStreams",
+                resource: Resource::Everything,
+                account: self.account,
+                user: &identity.user,
+                session: caller.session.as_deref(),
+                assumption: None,
+                region,
+                source: Source { address: caller.origin.address, is_tls: caller.origin.is_tls },
+                now,
+                tags: None,
+                details: Details::default(),
+            };
+            decide(identity.policies.as_deref(), None, &request).is_ok()
+        })
+    }
 }
 
 impl RoleService for Callers {
@@ -228,6 +248,13 @@ impl Identities for Callers {
             AuthMethod::Certificate => Some(unrestricted()),
             AuthMethod::Anonymous => None,
         }
+    }
+
+    fn all(&self) -> Vec<Identity> {
+        let users = self.users.load();
+        let roles = users.directory.roles.iter();
+        let roles = roles.map(|(name, role)| Identity { user: Arc::clone(name), policies: role.policies.clone() });
+        users.by_name.values().cloned().chain(roles).collect()
     }
 
     fn has_role(&self, name: &str) -> bool {
