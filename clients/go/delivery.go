@@ -84,7 +84,8 @@ func (m *membership) call(ctx context.Context, l *lease, next work) error {
 
 func (m *membership) logFailure(subject string, at origin) {
 	skip := fmt.Sprintf("anabranch consumer skip %s %s --force --through %s", m.Stream, m.Group, at.last)
-	m.Client.Logger.Error(subject+" failed; to skip all records of this call, run `"+skip+"`",
+	m.Client.Logger.Error(subject+" failed, and the next run repeats that call; only if a record is the cause, "+
+		"drop the records from the checkpoint to there with `"+skip+"`",
 		"shard", at.shardID, "first", at.first, "last", at.last)
 }
 

@@ -231,8 +231,10 @@ class Worker:
     def _add_notes(self, exception: Exception, subject: str, shard_id: str, first: str, last: str) -> None:
         numbers = " to ".join(dict.fromkeys([first, last]))
         skip = f"anabranch consumer skip {self._stream} {self._request.group.name} --force --through"
-        exception.add_note(f"{subject} failed in {shard_id}, at {numbers}.")
-        exception.add_note(f"To skip all records of this call, run `{skip} {last}`.")
+        exception.add_note(f"{subject} failed in {shard_id}, at {numbers}. The next run repeats that call.")
+        exception.add_note(
+            f"Only if a record is the cause, drop the records from the checkpoint to there with `{skip} {last}`."
+        )
 
 
 def _check_finished(result: object) -> None:

@@ -68,8 +68,9 @@ export class Delivery implements HandlerPuts {
     const skip = `anabranch consumer skip ${stream} ${group} --force --through ${call.last}`;
     const records = call.first === call.last ? call.first : `${call.first} to ${call.last}`;
     // The application gets its error unchanged, so the numbers go to the log.
-    const remedy = `to skip all records of this call, run \`${skip}\``;
-    client.logger.error(`${subject} failed in ${call.shardId}, at ${records}; ${remedy}`);
+    const remedy = `only if a record is the cause, drop the records from the checkpoint to there with \`${skip}\``;
+    const failure = `${subject} failed in ${call.shardId}, at ${records}`;
+    client.logger.error(`${failure}, and the next run repeats that call; ${remedy}`);
     this.#end(error);
   }
 
