@@ -20,7 +20,9 @@ pub(super) fn faults(files: &BTreeMap<NodeId, UsersFileState>) -> Vec<String> {
     let reference = files.values().max_by_key(|file| (copies(file).count(), Reverse(age(file))));
     let fault = |(node, file): (&NodeId, &UsersFileState)| {
         if file.is_rejected {
-            return Some(format!("node {node} has rejected its users file and keeps the previous users: see its log"));
+            return Some(format!(
+                "node {node} has rejected its users file and keeps the previous users, so revoked keys still work there: see its log"
+            ));
         }
         let (other, reference) = copies(reference?).next()?;
         let stays_different = file.digest != reference.digest && age(file).min(age(reference))? >= DIFFERENT_AFTER;
