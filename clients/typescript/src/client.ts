@@ -35,3 +35,9 @@ export class Client {
     throw callError('Unavailable', `no endpoint responds: ${causes.join('; ')}`);
   }
 }
+
+/** @internal */
+export function settingsOf(client: Client = new Client()): Settings {
+  if (!(client instanceof Client)) throw new TypeError('the option `client` must be a Client: use new Client({ … })');
+  return client.settings;
+}

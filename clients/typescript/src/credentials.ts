@@ -22,7 +22,8 @@ export function variable(name: string): string | undefined {
   return value === '' ? undefined : value;
 }
 
-function checked(given: Partial<Credentials>): Credentials {
+function checked(given: Partial<Credentials> = {}): Credentials {
+  if ('AccessKeyId' in given) throw new TypeError('credentials need the fields accessKeyId and secretAccessKey');
   const [accessKeyId, secretAccessKey] = [given.accessKeyId?.trim() ?? '', given.secretAccessKey?.trim() ?? ''];
   const sessionToken = given.sessionToken?.trim() ?? '';
   if (!accessKeyId !== !secretAccessKey) {
@@ -94,12 +95,14 @@ export class Signer {
         this.forget();
         throw callError('Unavailable', `the credentials function failed: ${String(error)}`);
       });
-    const cached = (this.#cached = { keys, until: now() + CACHE_MS });
+    this.#cached = { keys, until: now() + CACHE_MS };
     const { expiration } = await keys;
-    if (expiration) {
-      const left = expiration.getTime() - Date.now();
-      cached.until = now() + Math.max(left - RENEWAL_MARGIN_MS, left / 2);
-    }
+    // The time counts from the result, because a function may take longer than that.
+    const left = expiration && expiration.getTime() - Date.now();
+    this.#cached = {
+      keys,
+      until: now() + (left === undefined ? CACHE_MS : Math.max(left - RENEWAL_MARGIN_MS, left / 2)),
+    };
     return keys;
   }
 }

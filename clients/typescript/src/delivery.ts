@@ -2,7 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import { type Backlog, positionOf, type Work } from './backlog.ts';
 import { BatchSize } from './batch-size.ts';
 import { now } from './clock.ts';
-import { HandlerCall, type HandlerPuts } from './handler-call.ts';
+import { HandlerCall, type HandlerPuts, outsideCalls } from './handler-call.ts';
 import type { Keeper } from './keeper.ts';
 import type { Lease } from './lease.ts';
 import type { Outbox } from './outbox.ts';
@@ -22,6 +22,7 @@ export class Delivery implements HandlerPuts {
   readonly outboxes: Set<Outbox>;
   /** The first failure of that code or of its puts. It is kept apart, so that it is never taken for one of a call. */
   failure: { error: unknown } | undefined;
+  running: HandlerCall | undefined;
   readonly #settings: WorkerSettings;
   readonly #keeper: Keeper;
   readonly #handler: Handler;
@@ -55,7 +56,7 @@ export class Delivery implements HandlerPuts {
   async reportExpiry(gap: Gap): Promise<void> {
     this.#keeper.enter(undefined, now());
     try {
-      await this.#settings.onGap(gap);
+      await outsideCalls(() => this.#settings.onGap(gap));
     } catch (error) {
       this.#end(error);
     }
@@ -72,6 +73,17 @@ export class Delivery implements HandlerPuts {
     const failure = `${subject} failed in ${call.shardId}, at ${records}`;
     client.logger.error(`${failure}, and the next run repeats that call; ${remedy}`);
     this.#end(error);
+  }
+
+  failLatePut(): void {
+    if (this.failure) return;
+    const message =
+      'a handler has put a record after its call had ended, so a checkpoint could pass a record whose copy is not ' +
+      'stored: await all work that puts, for example with `for` or `Promise.all` instead of `forEach(async …)`';
+    for (const lease of this.#keeper.leases.values()) lease.hasEnded = true;
+    this.#end(new TypeError(message));
+    // The worker may have ended already.
+    this.#settings.client.logger.error(message);
   }
 
   #end(error: unknown): void {
@@ -98,6 +110,7 @@ export class Delivery implements HandlerPuts {
       const end: Position = record && index < count - 1 ? positionOf(record) : work.end;
       const call = new HandlerCall(this, lease.id.shardId, (record ?? end).sequenceNumber, end.sequenceNumber);
       this.#keeper.enter(lease, time);
+      this.running = call;
       try {
         const result =
           work.kind === 'gap'
@@ -114,6 +127,7 @@ export class Delivery implements HandlerPuts {
       } catch (error) {
         this.fail(call, error, 'the handler');
       }
+      this.running = undefined;
       const timing = this.#keeper.exit((time = now()));
       if (takesBatches && size > 0) this.#batchSize.learn(size, timing);
     }

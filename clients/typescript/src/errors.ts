@@ -1,3 +1,5 @@
+import { inspect } from 'node:util';
+
 /** gRPC's statuses, in the order of their numbers from 1. */
 // prettier-ignore
 export const STATUSES = [
@@ -42,7 +44,20 @@ export function toError(reason: unknown): AnabranchError {
 /** Checks a setting, because JavaScript has no compiler that would. The default limit is that of a timer. */
 export function inRange(name: string, value: number, lowest = 0, highest = 2 ** 31 - 1): number {
   if (typeof value !== 'number' || !(value >= lowest && value <= highest)) {
-    throw new RangeError(`${name} must be a number from ${lowest} to ${highest}, not ${value}`);
+    throw new RangeError(`${name} must be a number from ${lowest} to ${highest}, not ${inspect(value)}`);
   }
   return value;
+}
+
+/** An ignored option, such as the AWS SDK's `endpoint`, could send records to another cluster. */
+export function checkOptions<Options extends object>(
+  owner: string,
+  options: Options,
+  known: readonly (keyof Options)[],
+): void {
+  const unknown =
+    typeof options === 'object' ? Object.keys(options).find((name) => !known.includes(name as keyof Options)) : options;
+  if (unknown !== undefined) {
+    throw new TypeError(`a ${owner} has no option ${inspect(unknown)}: pass an object with any of ${known.join(', ')}`);
+  }
 }

@@ -3,14 +3,22 @@ import type { AnabranchError } from './errors.ts';
 import type { Outbox } from './outbox.ts';
 import type { PutResult } from './put-result.ts';
 
-const calls = new AsyncLocalStorage<{ call: HandlerCall }>();
+const calls = new AsyncLocalStorage<{ call: HandlerCall } | undefined>();
+
+/** Runs other code of the application. It would otherwise inherit the async context of some call. */
+export function outsideCalls<Result>(run: () => Result): Result {
+  return calls.run(undefined, run);
+}
 
 /** What the calls of one worker's handler share. */
 export interface HandlerPuts {
   /** The producers that may still have their records. */
   readonly outboxes: Set<Outbox>;
+  readonly running: HandlerCall | undefined;
   /** Ends the worker. */
   fail(call: HandlerCall, error: unknown): void;
+  /** Ends it without another checkpoint, because the handler has left work behind that puts records. */
+  failLatePut(): void;
 }
 
 /** One call of a worker's handler. Its puts hold the checkpoint until they are stored. */
@@ -39,7 +47,23 @@ export class HandlerCall {
   /** The call that has started the running code, unless a checkpoint may have passed it. */
   static current(): HandlerCall | undefined {
     const call = calls.getStore()?.call;
-    return call?.isFinished ? undefined : call;
+    // A connection's callbacks have the context of the call that opened it, but work for the running one.
+    return call?.isFinished ? call.#puts.running : call;
+  }
+
+  /** Notes a put, and returns the call whose checkpoint it holds. */
+  static notePut(outbox: Outbox): HandlerCall | undefined {
+    const origin = calls.getStore()?.call;
+    if (!origin) return undefined;
+    const call = origin.isFinished ? origin.#puts.running : origin;
+    if (!call) {
+      origin.#puts.failLatePut();
+      return undefined;
+    }
+    call.#puts.outboxes.add(outbox);
+    call.#hasPut = true;
+    call.#pending++;
+    return call;
   }
 
   /** Whether a checkpoint may pass it. */
@@ -59,13 +83,6 @@ export class HandlerCall {
   end(): void {
     this.#isRunning = false;
     if (this.#failed) for (const record of this.#failed) this.#fail(record.error);
-  }
-
-  notePut(outbox: Outbox): this {
-    this.#puts.outboxes.add(outbox);
-    this.#hasPut = true;
-    this.#pending++;
-    return this;
   }
 
   settle(record: PutResult): void {

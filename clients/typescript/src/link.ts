@@ -69,5 +69,6 @@ export class Link implements Disposable {
 }
 
 export function streamRef(stream: string): { by: { case: 'arn' | 'name'; value: string } } {
+  if (typeof stream !== 'string') throw new TypeError(`the stream must be a name or an ARN, not ${String(stream)}`);
   return { by: { case: stream.startsWith('arn:') ? 'arn' : 'name', value: stream } };
 }

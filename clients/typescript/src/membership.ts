@@ -1,6 +1,6 @@
 import { timestampDate } from '@bufbuild/protobuf/wkt';
 import { Backlog } from './backlog.ts';
-import { age, backOff, keepAlive, now } from './clock.ts';
+import { age, backOff, every, keepAlive, now } from './clock.ts';
 import type { Connection } from './connection.ts';
 import { Delivery, type Handler } from './delivery.ts';
 import { AnabranchError, toError } from './errors.ts';
@@ -14,6 +14,7 @@ import type { WorkerSettings } from './worker-settings.ts';
 /** A recovery or a delayed join can also end a membership early, but not this often in a row. */
 const EVICTIONS_MAX = 3;
 const MINUTE_MS = 60_000;
+const STOP_NOTICE_MS = 10_000;
 
 /** One run of a worker. It keeps the worker in its group until it is stopped. */
 export class Membership {
@@ -26,6 +27,7 @@ export class Membership {
   /** Ends the current Consume call. */
   #ending = new AbortController();
   #expiryCheckedAt = -Infinity;
+  #stoppedAt: number | undefined;
 
   constructor(settings: WorkerSettings, handler: Handler) {
     this.#settings = settings;
@@ -36,6 +38,7 @@ export class Membership {
   }
 
   stop(): void {
+    this.#stoppedAt ??= now();
     this.#stopping.abort();
     this.#ending.abort();
   }
@@ -44,6 +47,7 @@ export class Membership {
     using _alive = keepAlive();
     // A worker that leaves a frozen node has no time for a slow lookup.
     for (const endpoint of this.#settings.client.endpoints) lookUp(endpoint).catch(() => undefined);
+    using _notices = every(STOP_NOTICE_MS, () => this.#reportSlowStop());
     const keeping = new AbortController();
     const rounds = this.#keeper.run(keeping.signal);
 
@@ -53,8 +57,19 @@ export class Membership {
     const closeFailure = await this.#keeper.close().then(() => undefined, toError);
     await rounds;
     if (this.#delivery.failure) throw this.#delivery.failure.error;
-    const error = failure ?? closeFailure;
-    if (error) throw error;
+    if (failure) throw failure;
+    if (closeFailure) {
+      const message = `the last checkpoint has failed, so some records will repeat: ${closeFailure.message}`;
+      throw new AnabranchError(closeFailure.code, message, closeFailure);
+    }
+  }
+
+  #reportSlowStop(): void {
+    const subject = this.#delivery.running
+      ? 'the current call of the handler'
+      : this.#keeper.awaitsPuts && "the handler's puts";
+    if (subject && age(this.#stoppedAt) > STOP_NOTICE_MS / 2)
+      this.#settings.client.logger.warn(`the stop waits for ${subject}`);
   }
 
   async #stayJoined(): Promise<void> {

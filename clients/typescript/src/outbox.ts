@@ -73,7 +73,7 @@ export class Outbox {
     this.#packer.pack(record, record.number, key, data, hashKey);
     this.#nextNumber++;
     this.#bytes += record.size + RECORD_OVERHEAD_BYTES;
-    record.call = HandlerCall.current()?.notePut(this);
+    record.call = HandlerCall.notePut(this);
     if (!record.call) this.failures.noteCaller(record.number);
 
     record.previous = this.#newest;

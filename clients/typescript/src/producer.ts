@@ -1,9 +1,10 @@
 import { randomBytes } from 'node:crypto';
 import { create } from '@bufbuild/protobuf';
 import { durationFromMs } from '@bufbuild/protobuf/wkt';
-import { Client } from './client.ts';
+import { type Client, settingsOf } from './client.ts';
 import { age, backOff, sleep } from './clock.ts';
-import { AnabranchError, inRange, toError } from './errors.ts';
+import { AnabranchError, checkOptions, inRange, toError } from './errors.ts';
+import { isExiting } from './exit.ts';
 import { ProduceOpenSchema } from './generated/anabranch/v1/records_pb.ts';
 import { Link, streamRef } from './link.ts';
 import { Outbox } from './outbox.ts';
@@ -43,7 +44,8 @@ export class Producer implements AsyncDisposable {
 
   /** Takes a stream's name or ARN. It connects at the first put. */
   constructor(stream: string, options: ProducerOptions = {}) {
-    const { settings } = options.client ?? new Client();
+    checkOptions('Producer', options, ['client', 'linger', 'bufferBytes', 'retryTimeout']);
+    const settings = settingsOf(options.client);
     const bufferBytes = inRange('bufferBytes', options.bufferBytes ?? 32 << 20, 1, Infinity);
     this.#retryTimeoutMs = inRange('retryTimeout', options.retryTimeout ?? 90_000, 0, Infinity);
     this.#outbox = new Outbox(stream, settings.logger, bufferBytes);
@@ -70,10 +72,14 @@ export class Producer implements AsyncDisposable {
    * A failed record does not stop later ones, even those with its key. In a worker's handler, the record holds the
    * checkpoint until it is stored.
    *
-   * It throws, and queues nothing, for a record of over 10 MiB, for an invalid argument, and after `close`.
+   * It throws, and queues nothing, for a record of over 10 MiB or an invalid argument, after `close`, and at the exit.
    */
   put(partitionKey: string, data: Uint8Array | string, options?: { explicitHashKey?: bigint }): Promise<Stored> {
     if (this.#isClosed) throw closedError();
+    if (isExiting) {
+      if (!process.exitCode) process.exitCode = 1;
+      throw new AnabranchError('Closed', 'an `exit` listener cannot send a record: put it in `beforeExit`, or earlier');
+    }
     const result = this.#outbox.add(partitionKey, data, options?.explicitHashKey);
     if (!this.#isSending) void this.#send();
     return result;

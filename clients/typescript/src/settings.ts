@@ -2,6 +2,8 @@ import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import type { ConnectionOptions } from 'node:tls';
 import { type Credentials, type CredentialsProvider, Signer, variable } from './credentials.ts';
+import { checkOptions } from './errors.ts';
+import { outsideCalls } from './handler-call.ts';
 
 const DEFAULT_ENDPOINT = 'http://127.0.0.1:4567';
 const DEFAULT_SPELLINGS = /^http:\/\/(127\.0\.0\.1|localhost|\[::1\]):4567\/*$/i;
@@ -31,6 +33,17 @@ export interface ClientOptions {
   logger?: Logger | undefined;
 }
 
+const OPTIONS = [
+  'endpoints',
+  'credentials',
+  'region',
+  'caFile',
+  'tlsServerName',
+  'tls',
+  'alwaysSign',
+  'logger',
+] as const;
+
 /** The options of a client, checked and with their defaults. */
 export class Settings {
   readonly endpoints: readonly URL[];
@@ -43,6 +56,7 @@ export class Settings {
   #authorities: string[] | undefined;
 
   constructor(options: ClientOptions) {
+    checkOptions('Client', options, OPTIONS);
     const listed = options.endpoints ?? variable('ANABRANCH_ENDPOINT') ?? defaultEndpoint();
     const words = [listed]
       .flat()
@@ -53,7 +67,11 @@ export class Settings {
     this.endpoints = (words.length > 0 ? words : ['']).map(parseEndpoint);
     const region = options.region ?? variable('AWS_REGION') ?? variable('AWS_DEFAULT_REGION') ?? 'us-east-1';
     this.signer = new Signer(region, options.credentials);
-    this.logger = options.logger ?? console;
+    const logger = options.logger ?? console;
+    this.logger = {
+      warn: (message) => outsideCalls(() => logger.warn(message)),
+      error: (message) => outsideCalls(() => logger.error(message)),
+    };
     this.alwaysSign = options.alwaysSign ?? true;
     this.tlsServerName = options.tlsServerName ?? variable('ANABRANCH_TLS_SERVER_NAME');
     this.#tls = options.tls ?? {};

@@ -7,6 +7,8 @@ import { sleep } from './clock.ts';
 import type { Settings } from './settings.ts';
 
 const SLOW_LOOKUP_MS = 300;
+/** OpenSSL's codes for a certificate from an unknown authority. */
+const UNTRUSTED = /SELF_SIGNED|^UNABLE_TO_(VERIFY_LEAF|GET_ISSUER)/;
 
 const hosts = new Map<string, { known?: LookupAddress[]; running?: Promise<LookupAddress[]> | undefined }>();
 
@@ -54,6 +56,9 @@ export function openSocket(settings: Settings, endpoint: URL): net.Socket {
 /** Adds the system's words to a code such as ECONNREFUSED. A host with several addresses has an error for each. */
 export function describeSocketError(error: NodeJS.ErrnoException): string {
   if (error instanceof AggregateError) return (error.errors as Error[]).map(describeSocketError).join(', ');
+  if (UNTRUSTED.test(error.code ?? '')) {
+    return `the node's certificate is not trusted (${error.code}): give its CA in caFile or ANABRANCH_CA_FILE`;
+  }
   const words = getSystemErrorMap().get(error.errno ?? 0)?.[1];
   return words ? `${error.message} (${words})` : error.message;
 }

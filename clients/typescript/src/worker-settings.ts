@@ -2,8 +2,8 @@ import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { create, type MessageInitShape } from '@bufbuild/protobuf';
 import { durationFromMs, timestampFromDate } from '@bufbuild/protobuf/wkt';
-import { Client } from './client.ts';
-import { inRange } from './errors.ts';
+import { type Client, settingsOf } from './client.ts';
+import { checkOptions, inRange } from './errors.ts';
 import {
   type ConsumeRequest,
   ConsumeRequestSchema,
@@ -34,6 +34,11 @@ export interface WorkerOptions {
   onGap?: ((gap: Gap) => unknown) | undefined;
 }
 
+// prettier-ignore
+const OPTIONS = [
+  'client', 'name', 'start', 'leaseTime', 'maxCallTime', 'maxRecords', 'maxWait', 'unpackAggregates', 'onGap',
+] as const;
+
 /** The options of a worker, checked and with their defaults. */
 export class WorkerSettings {
   readonly stream: string;
@@ -47,10 +52,11 @@ export class WorkerSettings {
   readonly onGap: (gap: Gap) => unknown;
 
   constructor(stream: string, group: string, options: WorkerOptions) {
+    checkOptions('Worker', options, OPTIONS);
     const { leaseTime } = options;
     this.stream = stream;
     this.group = group;
-    this.client = (options.client ?? new Client()).settings;
+    this.client = settingsOf(options.client);
     this.maxRecords = Math.floor(inRange('maxRecords', options.maxRecords ?? 500, 1, 10_000));
     this.maxCallMs = inRange('maxCallTime', options.maxCallTime ?? (leaseTime ? 0 : 300_000), 0, Infinity);
     this.maxWaitMs = inRange('maxWait', options.maxWait ?? 0);

@@ -1,4 +1,5 @@
 import { addAbortListener } from 'node:events';
+import { isGeneratorFunction } from 'node:util/types';
 import type { Handler } from './delivery.ts';
 import { Membership } from './membership.ts';
 import type { StreamRecord } from './records.ts';
@@ -31,6 +32,7 @@ export class Worker implements AsyncDisposable {
    * group. It resolves after a clean stop, and otherwise rejects with one of these:
    *
    * - The handler's error, or that of a put which the handler has not taken. The next worker repeats that call.
+   * - A `TypeError` if work that the handler has not awaited puts a record after its call.
    * - An `AnabranchError` for a permanent failure, such as a missing stream or `DuplicateWorkerName`.
    * - The failure of the last checkpoint. The records since the previous one will repeat.
    */
@@ -57,6 +59,8 @@ export class Worker implements AsyncDisposable {
 
   async #run(handler: Handler, { signal }: RunOptions): Promise<void> {
     if (this.#running) throw new TypeError('the worker is already running: create another one for concurrency');
+    if (isGeneratorFunction(handler.handle))
+      throw new TypeError('a handler cannot be a generator: nothing would run it');
     if (this.#isStopped || signal?.aborted) return;
     const membership = new Membership(this.#settings, handler);
     using _listener = signal && addAbortListener(signal, () => membership.stop());

@@ -36,10 +36,12 @@ export async function checkpointOf(stream: string, name: string): Promise<string
   return (await channel.stub(ConsumerGroups).describeConsumerGroup({ group })).shards[0]?.checkpoint?.sequenceNumber;
 }
 
+/** The result also serves as options, so its `log` is not enumerable. */
 export function loggingClient(endpoints = node.endpoint): { client: Client; log: string[] } {
   const log: string[] = [];
   const write = (line: string) => log.push(line);
-  return { client: new Client({ endpoints, logger: { warn: write, error: write } }), log };
+  const client = new Client({ endpoints, logger: { warn: write, error: write } });
+  return Object.defineProperty({ client, log }, 'log', { enumerable: false });
 }
 
 /** A proxy for the node, which withholds the responses until `open`. */

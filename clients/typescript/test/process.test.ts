@@ -46,3 +46,9 @@ test('an exit with buffered records is a failure', async () => {
   assert.equal(status, 1);
   assert.match(stderr, /have no result at the exit: 1/);
 });
+
+test('a put in an exit listener is a failure', async () => {
+  const { status, stderr } = run(await newStream(), "process.on('exit', () => producer.put('key', ''))");
+  assert.notEqual(status, 0);
+  assert.match(stderr, /listener cannot send a record/);
+});

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { test } from 'node:test';
 import { setImmediate, setTimeout } from 'node:timers/promises';
 import { Client, Producer, Worker } from 'anabranch-client';
@@ -107,6 +108,50 @@ test('a function that the handler has not awaited cannot take the failure of its
   });
   await assert.rejects(running, { code: 'ValidationException' });
   assert.equal(await checkpointOf(source, 'group'), undefined);
+});
+
+test('a put after the end of its call ends the worker, and no checkpoint passes it', async () => {
+  const source = await newStream(numbers(3));
+  await using producer = new Producer(await newStream());
+  const running = new Worker(source, 'group', loggingClient()).runBatches((records) => {
+    for (const { data } of records) setImmediate().then(() => producer.put('key', data));
+  });
+  await assert.rejects(running, /after its call had ended/);
+  assert.equal(await checkpointOf(source, 'group'), undefined);
+});
+
+test("a put from an earlier call's context holds the checkpoint of the running call", async () => {
+  const source = await newStream(numbers(2));
+  const producer = new Producer(await newStream(), loggingClient());
+  let inFirstCall: ReturnType<typeof AsyncLocalStorage.snapshot> | undefined;
+  const running = new Worker(source, 'group', loggingClient()).run(async () => {
+    if (inFirstCall) return void inFirstCall(() => producer.put('', ''));
+    inFirstCall = AsyncLocalStorage.snapshot();
+    await producer.put('key', '');
+  });
+  await assert.rejects(running, { code: 'ValidationException' });
+  assert.equal(await checkpointOf(source, 'group'), (await read(source, 1))[0]!.sequenceNumber);
+});
+
+test('a logger may put, also about the put of a call that has ended', async () => {
+  const lines = new Producer(await newStream());
+  const logged = Promise.withResolvers<unknown>();
+  const write = (line: string) => logged.resolve(lines.put('key', line));
+  const producer = new Producer(await newStream(), { client: new Client({ logger: { warn: write, error: write } }) });
+  const worker = new Worker(await newStream(['only']), 'group');
+  const running = worker.run(() => producer.put('', '').catch(() => undefined));
+  await logged.promise;
+  worker.stop();
+  await running;
+});
+
+test('a generator is no handler', async () => {
+  await assert.rejects(
+    new Worker('stream', 'group').run(function* () {
+      yield;
+    }),
+    /generator/,
+  );
 });
 
 test('two workers in one process each answer only for the puts of their own handler', async () => {
