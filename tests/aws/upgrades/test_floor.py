@@ -99,6 +99,21 @@ def a_dead_node_does_not_hold_the_cluster_back_and_can_return(make_cluster, leve
 
 
 @slow
+def a_restarted_node_is_ready_although_the_first_consumer_group_waits_for_a_dead_one(make_cluster):
+    cluster = make_cluster()
+    first, second, _ = stored_clusters.unpack(cluster, 8)
+    servers.start(cluster, [first, second])
+    with operator(first) as anabranch:
+        groups = len(anabranch.json("group", "ls")["groups"])
+        anabranch.start("consume", "orders", "--group=first")
+        wait_until(lambda: len(anabranch.json("group", "ls")["groups"]) > groups, "the coordination group")
+    for member in (first, second):
+        member.stop()
+        member.start()
+        wait_until(lambda member=member: page(member.api, "/health/ready"), "readiness")
+
+
+@slow
 def the_survivor_of_a_lost_majority_rises_with_its_recovery(make_cluster):
     cluster = make_cluster()
     survivor, *_ = stored_clusters.unpack(cluster, 22)

@@ -164,7 +164,8 @@ async fn writable_group(gateway: &Gateway, context: &RequestContext) -> Result<G
     let replicated = gateway.view.wait_within(timeout, is_replicated).await;
     replicated.map(|_| group).ok_or_else(|| {
         messages::not_yet(format!(
-            "coordination group {group} is new and needs three running nodes to get its replicas"
+            "coordination group {group} is new and needs three running nodes to get its replicas, or a finished \
+             upgrade in a cluster of two"
         ))
     })
 }

@@ -64,7 +64,7 @@ pub use placement::{Balancer, Lasting, LeaderBalancer, REPLICAS_PER_NODE_MAX, Sh
 pub use placement::{Diagnosis, ReplicaCondition, avoidable_zone_majorities};
 pub use placement::{GroupUsage, Usage, busy_groups, pending_groups, plan_with, rebalance_moves};
 pub use placement::{
-    LeaderMove, PlacementOptions, ReplicaFault, Step, has_pairs, members_needed, members_wanted, plan,
+    LeaderMove, PlacementOptions, ReplicaFault, Step, has_pairs, members_needed, members_possible, members_wanted, plan,
 };
 pub use placement::{PlanTime, coordination_step, remaining_moves, shards_to_split};
 pub use recorded::Recorded;

@@ -178,6 +178,16 @@ impl Survey<'_> {
 
 /// The number of members that `group` has on healthy nodes once it has converged.
 pub fn members_wanted(map: &ShardMap, options: &PlacementOptions, group: &Group) -> usize {
+    members_possible(map, options, group, |_| true)
+}
+
+/// Like [`members_wanted`], while only the nodes for which `is_running` holds can get a new replica.
+pub fn members_possible(
+    map: &ShardMap,
+    options: &PlacementOptions,
+    group: &Group,
+    is_running: impl Fn(NodeId) -> bool,
+) -> usize {
     let role = NodeRole::of_group(group.id);
     let most = if role == NodeRole::Metadata {
         voters::voters_wanted(map, options)
@@ -185,7 +195,8 @@ pub fn members_wanted(map: &ShardMap, options: &PlacementOptions, group: &Group)
         group_size(options.replication_factor)
     };
     let kept = group.members().filter(|member| keeps(map, role, member.node)).count();
-    let free = map.active_nodes(role).filter(|node| group.members().all(|member| member.node != node.id)).count();
+    let running = map.active_nodes(role).filter(|node| is_running(node.id));
+    let free = running.filter(|node| group.members().all(|member| member.node != node.id)).count();
     MemberCounts { most, kept, departing: group.members().count() - kept, free, has_pairs: has_pairs(map) }.wanted()
 }
 

@@ -1,7 +1,7 @@
 //! Decides when a node that has started is ready: when it is safe to stop the next one.
 
 use super::survey::{Survey, describe_group, describe_node};
-use anabranch_catalog::{Group, NodeRole, PlacementOptions, Usage, coordination_step, members_wanted, plan};
+use anabranch_catalog::{Group, NodeRole, PlacementOptions, Usage, coordination_step, members_possible, plan};
 use anabranch_metadata::ListedPeers;
 use anabranch_types::{GroupId, Monotonic, NodeId, is_majority};
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,7 +48,9 @@ impl Readiness {
         let name = describe_group(group.id);
         let is_member = group.members().any(|member| member.node == self.this);
         let members = group.members().filter(|member| !survey.is_lost(member.node)).count();
-        let wanted = members_wanted(map, &PlacementOptions::default(), group);
+        // A group of one member may get no second while the third node is down.
+        let is_running = |node| node == self.this || !survey.down.contains(&node);
+        let wanted = members_possible(map, &PlacementOptions::default(), group, is_running);
         let can_join = map.active_nodes(NodeRole::of_group(group.id)).any(|node| node.id == self.this);
         // Waiting for a copy that may fail for days would only keep clients away.
         let can_be_copied = survey.corrupt_single_copy(group).is_none();
