@@ -77,7 +77,7 @@ pub struct RecoveryPlan {
     /// The members that are given up.
     pub lost_nodes: Vec<u64>,
     pub groups: Vec<DeadGroup>,
-    /// Whether a waiting upgrade must be finished first.
+    /// Whether the recovery first raises the cluster to the lowest feature level that this build runs at.
     pub finishes_upgrade: bool,
     /// The active storage nodes that remain.
     pub storage_nodes: usize,

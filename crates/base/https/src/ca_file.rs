@@ -36,7 +36,7 @@ pub fn read_roots(path: &Path) -> io::Result<RootCertStore> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(CertificateDer::pem_slice_iter(pem.as_bytes()).map_while(Result::ok));
     if roots.is_empty() {
-        return Err(io::Error::other("it contains no certificate in PEM format"));
+        return Err(io::Error::other("it contains no certificate in PEM format, saved as ASCII or UTF-8"));
     }
     Ok(roots)
 }

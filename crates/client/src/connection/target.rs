@@ -100,7 +100,7 @@ fn read_authorities(path: &Path) -> Result<String, Error> {
     let pem = read.map_err(|error| invalid(&error.to_string()))?;
     let pem = String::from_utf8_lossy(&pem).replace(anabranch_types::BOM, "");
     if !pem.contains("-----BEGIN CERTIFICATE-----") {
-        return Err(invalid("it contains no certificate in PEM format"));
+        return Err(invalid("it contains no certificate in PEM format, saved as ASCII or UTF-8"));
     }
     Ok(pem)
 }

@@ -114,8 +114,8 @@ impl Startup<'_> {
     async fn reach_floor(&self, upgrade: &Upgrade) -> Result<(), StartError> {
         let Node { health, env, .. } = &*self.node;
         let reason = format!(
-            "the cluster rises to feature level {LEVEL_MIN} once a majority of its nodes runs this build. If that majority \
-             is lost or restored, run `anabranch group recover`"
+            "the cluster rises to feature level {LEVEL_MIN} once a majority of its nodes runs this build. If the others \
+             still run an older one, start that here again. If they are lost or restored, run `anabranch group recover`"
         );
         tracing::info!("{reason}");
         health.unready("upgrade", reason);

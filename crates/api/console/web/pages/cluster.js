@@ -87,7 +87,7 @@ function upgradeState({ remaining_seconds: seconds, older_nodes: older, down_nod
 }
 
 /** @param {Upgrade} upgrade */
-const upgradeCard = upgrade => html`<${Card} title="Upgrade" note="You can still roll back">
+const upgradeCard = upgrade => html`<${Card} title="Upgrade" note="You can still roll back one release">
   <ul class="repairs">
     <li>Feature level ${upgrade.feature_level} ${upgradeState(upgrade)}.</li>
     ${upgrade.warnings.map(text => html`<li>Warning: ${text}.</li>`)}

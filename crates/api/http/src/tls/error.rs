@@ -6,7 +6,7 @@ use std::path::PathBuf;
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A PEM file is unreadable or lacks the expected item.
-    #[error("cannot read {}: {cause}", path.display())]
+    #[error("cannot read {} as PEM in ASCII or UTF-8: {cause}", path.display())]
     UnreadablePem { path: PathBuf, cause: rustls::pki_types::pem::Error },
     /// The certificate or key is invalid, or they do not match.
     #[error("certificate or key cannot be used: {0}")]

@@ -14,12 +14,13 @@ const SILENCE_MAX: Duration = Duration::from_secs(5);
 /// The cluster can neither use this build's formats, nor run without them.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "the cluster is at feature level {level}, this build needs {LEVEL_MIN}, and node {node} runs an older build. Start \
-     the previous binary here again. Then either upgrade to the release with feature level {LEVEL_MIN} and run \
+    "the cluster is at feature level {level}, this build needs {LEVEL_MIN}, and node {node} runs an older build, at \
+     {address}. Start the old binary here again. Then either upgrade to the release before this build and run \
      `anabranch upgrade finish`, or stop all nodes and start them all with this build"
 )]
 pub struct OlderNode {
     node: NodeId,
+    address: String,
     level: u16,
 }
 
@@ -34,7 +35,8 @@ impl Upgrade {
             let view = self.view.load();
             let is_due = view.is_below_floor() && version.is_ok_and(|version| version <= view.map.version());
             if let Some(node) = builds.below(self.update.feature_level).next().filter(|_| is_due) {
-                return Err(OlderNode { node, level: view.feature_level });
+                let address = view.map.node(node).map(|node| node.addresses.peer().to_string()).unwrap_or_default();
+                return Err(OlderNode { node, address, level: view.feature_level });
             }
 
             let now = self.env.clock.monotonic();

@@ -161,7 +161,7 @@ fn plan_lines(status: &RecoveryStatus) -> Vec<String> {
         lines.push("If their disks can come back, start them instead, and nothing is lost.".to_owned());
     }
     if *finishes_upgrade {
-        lines.push("The waiting upgrade is finished first. That ends the option to roll back.".to_owned());
+        lines.push("The feature level rises first, so the cluster's older build cannot return.".to_owned());
     }
     if let Some(catalog) = &status.catalog {
         let restored = if catalog.is_restored { "The disks were restored, so all groups are recovered. " } else { "" };

@@ -68,7 +68,9 @@ fn upgrade_to_text(upgrade: &UpgradeStatus) -> String {
     } else {
         format!("starts in {remaining}, or with `anabranch upgrade finish`")
     };
-    let head = format!("upgrade: feature level {} {state}; until then you can roll back\n", upgrade.feature_level);
+    let level = upgrade.feature_level;
+    let head =
+        format!("upgrade: feature level {level} {state}; until then you can roll back to the previous release\n");
     upgrade.obstacles.iter().chain(&upgrade.warnings).fold(head, |text, warning| text + "upgrade: " + warning + "\n")
 }
 
