@@ -101,7 +101,7 @@ def a_dead_node_does_not_hold_the_cluster_back_and_can_return(make_cluster, leve
 @slow
 def a_restarted_node_is_ready_although_the_first_consumer_group_waits_for_a_dead_one(make_cluster):
     cluster = make_cluster()
-    first, second, _ = stored_clusters.unpack(cluster, 8)
+    first, second, late = stored_clusters.unpack(cluster, 8)
     servers.start(cluster, [first, second])
     with operator(first) as anabranch:
         groups = len(anabranch.json("group", "ls")["groups"])
@@ -111,6 +111,10 @@ def a_restarted_node_is_ready_although_the_first_consumer_group_waits_for_a_dead
         member.stop()
         member.start()
         wait_until(lambda member=member: page(member.api, "/health/ready"), "readiness")
+
+    servers.start(cluster, [late])
+    _check_healthy(late)
+    assert operator(first).output("consume", "orders", "--group=first", "--count=1")
 
 
 @slow
