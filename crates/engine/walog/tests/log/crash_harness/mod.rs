@@ -74,8 +74,8 @@ struct World {
     quarantined_groups: BTreeMap<GroupId, Arc<AtomicU64>>,
     /// Whether unknown groups were found quarantined.
     unknown_quarantined: bool,
-    /// Whether a corrupt header is a cause of the current quarantines.
-    has_lost_frames: bool,
+    /// The newest batch at the last check. The models no longer know their states before it.
+    checked_batch: u64,
     tally: Arc<Mutex<Tally>>,
     report: Report,
 }
@@ -147,7 +147,7 @@ impl World {
             flips: Flips::default(),
             quarantined_groups: BTreeMap::new(),
             unknown_quarantined: false,
-            has_lost_frames: false,
+            checked_batch: 0,
             tally: Arc::default(),
             report: Report::default(),
         }
@@ -281,7 +281,9 @@ impl World {
         let last = self.rng.random_bool(0.2);
         let pieces: Vec<&Piece> =
             image.pieces.iter().filter(|piece| !last || piece.ordinal > image.confirmed).collect();
-        let Some(piece) = pieces.choose(&mut self.rng) else { return };
+        // A start after corruption can leave the last batch unconfirmed. A flip would undo what was checked then.
+        let is_modelled = |piece: &&&Piece| piece.ordinal <= image.confirmed || piece.ordinal > self.checked_batch;
+        let Some(piece) = pieces.choose(&mut self.rng).filter(is_modelled) else { return };
         let near = |other: &&Piece| {
             let ordinals = (piece.ordinal.min(other.ordinal), piece.ordinal.max(other.ordinal));
             other.from != piece.from && ordinals.1 - ordinals.0 <= 1 && ordinals.1 <= image.confirmed
@@ -353,8 +355,8 @@ impl World {
             survived.map_err(|problem| problem.at(format!("group {id}")))?;
         }
         self.report.quarantined += quarantined_groups.len() as u64;
-        self.has_lost_frames = !flips.only_bodies_of_groups() || (self.has_lost_frames && !quarantined.is_empty());
         self.unknown_quarantined = quarantined.iter().any(|quarantine| quarantine.group.is_none());
+        self.checked_batch = Image::read(DIR).pieces.iter().map(|piece| piece.ordinal).max().unwrap_or(0);
         self.replace(walog, driver, &quarantined_groups);
         Ok(())
     }
@@ -376,10 +378,7 @@ impl World {
         let fresh_unknown =
             !self.unknown_quarantined && quarantined.iter().any(|quarantine| quarantine.group.is_none());
         let hit: Vec<GroupId> = flips.confirmed.iter().filter_map(|piece| piece.hit.group()).collect();
-        // The last batch can be the roster that showed whose frames an earlier flip has destroyed.
-        let has_lost_evidence =
-            self.has_lost_frames && !flips.last.is_empty() && self.quarantined_groups.keys().any(expected);
-        let explained = if flips.only_bodies_of_groups() && !has_lost_evidence {
+        let explained = if flips.only_bodies_of_groups() {
             !fresh_unknown && fresh.iter().all(|id| hit.contains(id))
         } else {
             true
