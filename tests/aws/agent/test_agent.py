@@ -141,6 +141,14 @@ def unsupported_options_are_named_and_an_endpoint_is_required(node, tmp_path):
     assert not (tmp_path / "checkpoints").exists()
 
 
+def _saved(directory):
+    try:
+        journal = (directory / "checkpoints.journal").read_bytes()
+    except FileNotFoundError:
+        journal = b""
+    return (directory / "checkpoints").read_bytes(), journal
+
+
 def no_line_of_100_000_is_missing_after_ten_rotations_and_five_kills(node, client, new_name, tmp_path):
     stream, live, lines = new_name(), tmp_path / "app.log", _lines(0, 100_000)
     client.create_stream(StreamName=stream, ShardCount=2)
@@ -151,11 +159,11 @@ def no_line_of_100_000_is_missing_after_ten_rotations_and_five_kills(node, clien
     chunk, generation = len(lines) // (len(steps) + 1), 0
     with Agent(tmp_path, node.api, [_flow(live, stream, initialPosition="END_OF_FILE")]) as agent:
         for index, step in enumerate(steps):
-            saved = (tmp_path / "checkpoints").read_bytes()
+            saved = _saved(tmp_path)
             _append(live, b"".join(lines[index * chunk : (index + 1) * chunk]))
             if step == "k":
                 # The kill hits an agent that has just saved a checkpoint.
-                agent.wait_until(lambda saved=saved: (tmp_path / "checkpoints").read_bytes() != saved)
+                agent.wait_until(lambda saved=saved: _saved(tmp_path) != saved)
                 agent.kill()
             elif step == "s":
                 agent.start()

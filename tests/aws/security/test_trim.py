@@ -228,9 +228,9 @@ def a_trim_needs_a_confirmation_and_a_position_of_its_stream(start_node):
     records = _put(api, "orders")
     assert "--yes" in run.error("stream", "trim", "orders", "--before", "now")
     assert "in the future" in run.error("stream", "trim", "orders", "--before", "2200-01-01T00:00Z", "--yes")
-    for time in ("0", "1M", "1h 30M"):
+    for time, cause in {"0": b"is ambiguous", "1M": b"minutes or months", "1h 30M": b"minutes or months"}.items():
         done = run.run("stream", "trim", "orders", "--before", time, "--yes")
-        assert done.returncode == 2 and b"is ambiguous" in done.stderr
+        assert done.returncode == 2 and cause in done.stderr
     foreign = clients.kinesis(api).list_shards(StreamName="other")["Shards"][1]["SequenceNumberRange"]
     point = ["--before-sequence-number", foreign["StartingSequenceNumber"]]
     assert "no shard of orders" in run.error("stream", "trim", "orders", *point, "--yes")
