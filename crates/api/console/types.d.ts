@@ -127,5 +127,5 @@ type Status = {
   version: string; node: number; ready: boolean; reasons: string[]; uptime_seconds: number; nodes: ClusterNode[];
   groups: Group[]; repairs: string[]; shards: { group: number }[];
   upgrade?: Upgrade | null; balancing?: Balancing;
-  streams: { name: string; open_shards: number; stored_bytes: number | null }[];
+  streams: { name: string; stored_bytes: number | null }[];
 };

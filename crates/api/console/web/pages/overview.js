@@ -63,9 +63,8 @@ export function Overview({ params }) {
   const traffic = useTraffic(params);
   const consumers = usePoll(listConsumers, []);
   const health = useHealth();
-  const listed = new Set(streams.data?.map(({ name }) => name));
-  const shards = streams.data && status.data?.streams.filter(({ name }) => listed.has(name))
-    .reduce((sum, stream) => sum + stream.open_shards, 0);
+  const isDescribed = streams.data?.every(stream => stream.shards !== null);
+  const shards = isDescribed ? streams.data?.reduce((sum, stream) => sum + (stream.shards ?? 0), 0) : undefined;
   const columns = consumerColumns(consumers.data ?? []).filter(({ title }) => /Name|Stream|Lag/.test(title));
   const stats = [
     healthStat(health, status),
