@@ -97,10 +97,10 @@ def a_data_group_whose_only_voter_is_lost_is_replaced_and_blocks_no_trim(make_cl
     anabranch.output("stream", "trim", "orders", "--before", "now", "--yes")
 
 
-def a_coordination_group_whose_only_voter_is_lost_is_replaced(make_cluster):
+def a_new_coordination_group_that_loses_its_majority_is_replaced(make_cluster):
     cluster = make_cluster()
     cluster.splits_groups = True
-    # This cluster has no coordination group yet. With two active nodes, a new one keeps its single voter.
+    # This cluster has no coordination group yet. With two active nodes, a new one gets no third voter.
     first, _, last = stored_clusters.start_for_development(cluster, 8)
     [drained] = map(str, {1, 2, 3} - cluster.nodes.keys())
     operators.told(first.api, "node", "drain", drained)
@@ -111,9 +111,9 @@ def a_coordination_group_whose_only_voter_is_lost_is_replaced(make_cluster):
     with pytest.raises(ClientError, match="needs three running nodes"):
         _create_table(api, attempts=1)
     group = cluster.status(last.id)["coordination_group"]
-    [voter] = voters(cluster)[group]
+    assert len(voters(cluster)[group]) < 3
 
-    cluster.replace(voter)
+    cluster.replace(min(voters(cluster)[group]))
     operators.told(api, "node", "undrain", drained)
     cluster.wait_settled()
     assert cluster.coordination != group

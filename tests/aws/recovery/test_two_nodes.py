@@ -72,3 +72,5 @@ def two_nodes_of_the_last_release_are_warned_before_the_finish(make_cluster):
         member.start_command[0] = binary()
         member.start()
     assert b"After the upgrade's finish there are two" in operator(members[0]).output("health", "--wait")
+    operator(members[0]).output("upgrade", "finish")
+    wait_until(lambda: {len(claim["replicas"]) for claim in cluster.claims().values()} == {2}, "two copies")
