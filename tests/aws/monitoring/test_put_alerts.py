@@ -12,6 +12,7 @@ from botocore.config import Config
 from botocore.exceptions import ClientError
 from cluster import Cluster, wait_until
 from data_commands import Commands
+from majorities import voters
 from mirroring import Stream, aggregate, hashed
 from places import Place
 from recording import Recording
@@ -149,14 +150,25 @@ def a_put_without_a_partition_key_is_invalid_too(time, node):
 
 
 def a_stream_is_named_if_its_calls_succeed_and_the_records_of_one_shard_fail(time, cluster, tmp_path):
-    places = [Place(name, tmp_path / name, environment=time.environment) for name in "ab"]
+    places = [Place(name, tmp_path / name, environment=time.environment) for name in "abcde"]
     # With limits, one group would carry all these shards.
-    first = cluster.add("--no-limits", "--stream=orders:16", first=True, place=places[0])
-    second = cluster.add(place=places[1])
-    group, _ = set(cluster.shard_groups("orders").values())
-    commands = Commands(first.api, **time.environment)
-    commands.output("group", "move", group, "--from", first.id, "--to", second.id, "--wait")
-    second.stop()
+    founder = cluster.add("--no-limits", "--stream=orders:16", first=True, place=places[0])
+    commands = Commands(founder.api, **time.environment)
+    commands.output("balance", "pause")
+    for place in places[1:]:
+        cluster.add(place=place)
+    wait_until(lambda: len(voters(cluster)[0]) == len(places), "a catalog that survives two nodes")
+    commands.output("health", "--wait")
+
+    failing, healthy = set(cluster.shard_groups("orders").values())
+    held = voters(cluster)
+    if held[failing] == held[healthy]:
+        free = cluster.nodes.keys() - held[healthy]
+        commands.output("group", "move", healthy, "--from", max(held[healthy]), "--to", min(free), "--wait")
+        held = voters(cluster)
+    for lost in sorted(held[failing], key=held[healthy].__contains__)[:2]:
+        cluster.nodes[lost].stop()
+    first = cluster.running()[0]
 
     def work():
         records = [{"PartitionKey": str(key), "Data": b"x"} for key in range(20)]
