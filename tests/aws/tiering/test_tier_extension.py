@@ -2,6 +2,7 @@
 
 import re
 import shutil
+import signal
 from datetime import UTC, datetime, timedelta
 
 import clients
@@ -262,9 +263,12 @@ def verify_replaces_no_object_by_that_of_a_lost_history(node, tier):
 def a_restore_prefers_the_objects_of_the_original_to_those_of_an_earlier_drill(node, start_node, tier, tmp_path):
     restore = _save(node)
     records = put_object(node.api, "orders")
+    # Two that run side by side for long enough find each other, and stop using the tier.
+    node.process.send_signal(signal.SIGSTOP)
     drill = start_node(f"--tier={tier}", LOCAL, data_dir=shutil.copytree(f"{node.data_dir}-image", tmp_path / "drill"))
     put_object(drill.api, "orders")
     drill.stop()
+    node.process.send_signal(signal.SIGCONT)
     records |= put_object(node.api, "orders")
     node.stop()
     assert read(restore(), "orders") == records
