@@ -1,5 +1,6 @@
 """The commands of docs/guides/command-line.md, in the cases that the guide does not show."""
 
+import itertools
 import json
 import os
 import signal
@@ -89,11 +90,13 @@ def a_kcl_application_has_a_backlog_in_which_an_aggregate_is_one_record(commands
 
 
 @pytest.mark.slow
-def a_large_stream_gets_marked_estimates_within_a_tenth(commands, name):
+def a_large_stream_gets_marked_estimates_within_a_tenth(commands, client, name):
     _start_group(commands, name)
     keys = ("whale" if number % 5 < 2 else f"key-{number}" for number in range(100_000))
-    lines = "".join(f'{{"k":"{key}","x":"{os.urandom(500).hex()}"}}\n' for key in keys)
-    commands.output("put", name, "--key-field", "k", stdin=lines.encode())
+    # The estimate assumes puts of equal size. Those of `put` vary with the machine's load.
+    for batch in itertools.batched(keys, 500, strict=True):
+        records = [{"PartitionKey": key, "Data": os.urandom(500).hex()} for key in batch]
+        assert client.put_records(StreamName=name, Records=records)["FailedRecordCount"] == 0
     commands.output("consume", name, "--group", "g", "--count", 20_000)
 
     backlog = commands.json("consumer", "describe", name, "g")["backlog"]
