@@ -3,6 +3,7 @@
 import json
 import tomllib
 
+import clients
 import pytest
 from data_commands import Commands
 from teams import Server
@@ -62,6 +63,17 @@ def every_setting_is_set_once_and_the_printed_file_sets_them_back(commands, clie
         assert commands.output("apply", "-", "--dry-run", stdin=same) == b"nothing to change in 1 stream\n"
     commands.output("apply", "-", stdin=plain)
     assert commands.output("stream", "settings", stream) == plain
+
+
+def a_change_waits_for_a_reshard_that_it_meets(own_node):
+    commands = Commands(own_node.api)
+    # Enough shards for the reshard to outlast the command's start.
+    commands.output("stream", "create", "busy", "--shards", 1000)
+    client = clients.kinesis(own_node.api)
+    client.update_shard_count(StreamName="busy", TargetShardCount=1501, ScalingType="UNIFORM_SCALING")
+    # This changes a setting as `apply` does, but does not first wait to compare the stream.
+    commands.output("stream", "mode", "busy", "on-demand")
+    assert _settings(commands, "busy")["mode"] == "on-demand"
 
 
 def a_new_stream_gets_every_setting_without_a_confirmation(own_node):

@@ -4,12 +4,14 @@ use super::distribution::Strategy;
 use super::{retention_of, set_retention, wait_until_active};
 use crate::rights::if_allowed;
 use anabranch_client::proto::*;
-use anabranch_client::{Client, StreamCap, StreamStorage, stream_ref};
+use anabranch_client::{Client, ErrorKind, StreamCap, StreamStorage, stream_ref};
 use anabranch_types::limits::{RECORD_BYTES_DEFAULT, RETENTION_DEFAULT};
 use clap::ValueEnum;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+/// An on-demand stream can start a reshard at any time. Lasting rejections share its error code, so retries end.
+const RESHARDS_AWAITED_MAX: u32 = 3;
 /// The master key that a stream gets unless another one is named.
 pub(crate) const KEY_DEFAULT: &str = "alias/aws/kinesis";
 /// The keys of a table of limits, in the order of [`Setting::rates`].
@@ -163,6 +165,23 @@ impl Setting {
 
     /// Changes the setting from `current`, and waits until that is done, if the caller may describe the stream.
     pub async fn set(&self, client: &Client, name: &str, current: Option<&Setting>) -> anyhow::Result<()> {
+        let is_in_use = |error: &anyhow::Error| {
+            error.downcast_ref::<anabranch_client::Error>().is_some_and(|error| error.kind() == ErrorKind::InUse)
+        };
+        let mut sent = self.send(client, name, current).await;
+        for _ in 0..RESHARDS_AWAITED_MAX {
+            if !sent.as_ref().is_err_and(is_in_use) {
+                break;
+            }
+            if_allowed(wait_until_active(client, name).await)?;
+            sent = self.send(client, name, current).await;
+        }
+        sent?;
+        if_allowed(wait_until_active(client, name).await)?;
+        Ok(())
+    }
+
+    async fn send(&self, client: &Client, name: &str, current: Option<&Setting>) -> anyhow::Result<()> {
         let stream = stream_ref(name);
         match self {
             Setting::Mode(mode) => {
@@ -200,7 +219,6 @@ impl Setting {
             Setting::Tags(tags) => set_tags(client, name, tags, current).await?,
             Setting::Policy(text) => set_policy(client, name, text).await?,
         }
-        if_allowed(wait_until_active(client, name).await)?;
         Ok(())
     }
 }
