@@ -17,6 +17,9 @@ const LATE_AFTER: Duration = Duration::from_millis(190);
 const LATE_PROBES_MAX: u32 = 6;
 /// A survey and the pause after it take less.
 const SUMMARY_VALID: Duration = Duration::from_secs(5);
+/// A node that finds a path lost has read its peer's vitals after two timeouts of 2 s. A pass that they show is therefore
+/// newer than the fault. An older one could make the node withdraw although all paths are alike.
+const PASS_VALID: Duration = Duration::from_secs(4);
 
 /// A node's evaluation of itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -107,7 +110,7 @@ pub struct PeerPath {
 /// Whether a path carries full packets. One with a wrong MTU carries only small ones.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum LargePackets {
-    /// Older versions never test it.
+    /// Not tested recently. Older versions never test it.
     #[default]
     Untested,
     Pass,
@@ -178,6 +181,7 @@ struct Probed {
     /// One bit for each recent response, set if it took much longer than the fastest, or followed a failed probe.
     late: u32,
     large_packets: LargePackets,
+    tested_at: Monotonic,
     /// According to its last response.
     is_withdrawn: bool,
 }
@@ -194,7 +198,10 @@ impl Probed {
             round_trip: sorted.get(sorted.len().saturating_sub(1) / 2).copied(),
             lasted: now.saturating_sub(self.since),
             relay: self.last.as_ref().and_then(|probe| probe.relay),
-            large_packets: self.large_packets,
+            large_packets: match self.large_packets {
+                LargePackets::Pass if now >= self.tested_at + PASS_VALID => LargePackets::Untested,
+                state => state,
+            },
         }
     }
 }
@@ -228,7 +235,9 @@ impl Vitals {
     pub(crate) fn record(&self, node: NodeId, began: Monotonic, probe: Option<Probe>) {
         let mut peers = self.peers.lock();
         let previous = peers.remove(&node);
-        let large_packets = previous.as_ref().map(|probed| probed.large_packets).unwrap_or_default();
+        let (large_packets, tested_at) = previous
+            .as_ref()
+            .map_or((LargePackets::Untested, began), |probed| (probed.large_packets, probed.tested_at));
         let was_withdrawn = previous.as_ref().is_some_and(|probed| probed.is_withdrawn);
         let is_withdrawn = probe.as_ref().map_or(was_withdrawn, |probe| probe.vitals.condition.is_withdrawn);
 
@@ -246,7 +255,10 @@ impl Vitals {
             let is_late = has_failed || earlier.is_some_and(|fastest| probe.round_trip > fastest + LATE_AFTER);
             late = late << 1 | u32::from(is_late);
         }
-        peers.insert(node, Probed { last: probe, since, round_trips, fastest, late, large_packets, is_withdrawn });
+        peers.insert(
+            node,
+            Probed { last: probe, since, round_trips, fastest, late, large_packets, tested_at, is_withdrawn },
+        );
     }
 
     /// The nodes whose responses are often late. The median round trip hides a loss of packets. Under a heavy loss the last
@@ -256,8 +268,8 @@ impl Vitals {
         self.peers.lock().iter().filter(|(_, probed)| is_unsteady(probed)).map(|(node, _)| *node).collect()
     }
 
-    pub(crate) fn record_large_packets(&self, node: NodeId, large_packets: LargePackets) {
-        self.peers.lock().entry(node).and_modify(|probed| probed.large_packets = large_packets);
+    pub(crate) fn record_large_packets(&self, node: NodeId, state: LargePackets, now: Monotonic) {
+        self.peers.lock().entry(node).and_modify(|probed| (probed.large_packets, probed.tested_at) = (state, now));
     }
 
     /// Whether any path in the cluster may lose large packets.
@@ -375,6 +387,20 @@ mod tests {
         vitals.publish_survey(Some(SurveySummary::default()), Monotonic::ZERO);
         assert!(vitals.own(Monotonic::ZERO + SUMMARY_VALID / 2).survey.is_some());
         assert_eq!(vitals.own(Monotonic::ZERO + SUMMARY_VALID).survey, None);
+    }
+
+    #[test]
+    fn a_pass_of_large_packets_expires_and_a_loss_does_not() {
+        use LargePackets::{Lost, Pass, Untested};
+        let offered = |state, age| {
+            let (vitals, at) = (Vitals::default(), Monotonic::from_secs(100));
+            vitals.record(TARGET, Monotonic::ZERO, Some(probe(1, None, None)));
+            vitals.record_large_packets(TARGET, state, at);
+            vitals.record(TARGET, at + age, Some(probe(1, None, None)));
+            vitals.own(at + age).paths[&TARGET].large_packets
+        };
+        assert_eq!([offered(Pass, PASS_VALID / 2), offered(Pass, PASS_VALID)], [Pass, Untested]);
+        assert_eq!(offered(Lost, PASS_VALID), Lost);
     }
 
     #[test]

@@ -11,8 +11,9 @@ use std::time::Duration;
 pub(super) const PADDING_BYTES: usize = 16 << 10;
 /// Finds the fault on an idle path, before the first large put does.
 const ROUTINE_INTERVAL: Duration = Duration::from_secs(300);
-/// The interval while any path is in doubt. A node withdraws only if the paths between the others are known to work.
-const DOUBT_INTERVAL: Duration = Duration::from_secs(3);
+/// The interval while any path is in doubt. It renews a pass before that expires, because a node withdraws only if the
+/// paths between the others are known to work.
+const DOUBT_INTERVAL: Duration = Duration::from_secs(2);
 /// This many results in a row show that large packets are lost, or pass again.
 const RESULTS_IN_A_ROW: u32 = 3;
 /// On a slower path, the handshakes alone can use up a probe's time.

@@ -157,7 +157,7 @@ impl RouteChooser<'_> {
 
         let was_lost = self.large.state() == LargePackets::Lost;
         self.large.record(outcome, round_trip, now);
-        vitals.record_large_packets(*node, self.large.state());
+        vitals.record_large_packets(*node, self.large.state(), now);
         let is_lost = self.large.state() == LargePackets::Lost;
         match (was_lost, is_lost) {
             (false, true) => tracing::warn!(%node, "the path to the node loses large packets: check the MTU along it"),
