@@ -84,8 +84,12 @@ class Network:
         _ip("link", "add", own, "type", "veth", "peer", "name", "tests", "netns", self.hub)
         self.made.callback(_ip, "link", "del", own)
         _ip("link", "set", "tests", "master", CLIENTS, "up", namespace=self.hub)
-        _ip("address", "add", f"{self.address(CLIENTS, OWN_PLACE)}/24", "dev", own)
+        # Routes instead of an address: when the machine's addresses change, another test's Chromium aborts its requests.
+        _ip("link", "set", own, "addrgenmode", "none")
         _ip("link", "set", own, "up")
+        own_address = self.address(CLIENTS, OWN_PLACE)
+        _ip("route", "add", "local", own_address, "dev", own)
+        _ip("route", "add", f"{self.address(CLIENTS, 0)}/24", "dev", own, "src", own_address)
         for place in self.places:
             self._make_place(place)
 
