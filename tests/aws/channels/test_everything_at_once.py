@@ -111,7 +111,7 @@ class _Run(ExitStack):
         self.programs.commands.environment |= mirror.environment | {"ANABRANCH_ENDPOINT": self.api}
         self.copy = Stream(target)
         self.backup = self.programs.spawn([binary(), "backup", "create", self.folder / "backups", "--every", "5s"])
-        self.mirror = self.programs.spawn([binary(), *mirror.arguments("run")])
+        self.mirror = self.programs.spawn([binary(), *mirror.arguments("run"), "--allow-unencrypted"])
         self.trigger = self.programs.start(self.endpoint.option, "--from=start")
 
     def start_clients(self, workers):

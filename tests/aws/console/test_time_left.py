@@ -24,7 +24,8 @@ def a_stopped_application_shows_its_time_left_on_every_page(monkeypatch, start_n
     for name, left in {"billing": "5 h", "shipping": "24 h", "partial": "At most 5 h"}.items():
         expect(tab.page.get_by_role("row", name=name).get_by_role("cell", name=left, exact=True)).to_be_visible()
     tab.open("consumers/kcl/billing?stream=orders")
-    expect(tab.page.get_by_role("definition").nth(1)).to_have_text("5 huntil it loses records, without progress")
+    left = tab.page.get_by_role("definition").filter(has_text="until it loses records")
+    expect(left).to_have_text("5 huntil it loses records, without progress")
     tab.open()
     expect(tab.link("billing is 19 h behind")).to_contain_text("it loses records within 5 h")
 

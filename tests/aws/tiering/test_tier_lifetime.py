@@ -102,7 +102,8 @@ def a_copy_of_the_disks_that_runs_with_the_original_deletes_nothing(start, tmp_p
     original.stop()
     disks = shutil.copytree(original.data_dir, tmp_path / "copy")
     copy = start(data_dir=disks) if is_copy_first else None
-    records |= put_object(original.restart().api, "orders")
+    # A node that starts beside its copy releases nothing.
+    records |= (put if is_copy_first else put_object)(original.restart().api, "orders")
     copy = copy or start(data_dir=disks)
     Commands(copy.api).output("stream", "delete", "orders")
     for run in (Commands(copy.api), Commands(original.api)):
