@@ -106,10 +106,12 @@ class _Life:
         self.commands.output("backup", "create", self.backups, "--keep", 3)
         self.time.skip(7)
         wait_until(lambda: self.has_only_unexpired(self.api, "ledger"), "the day's expiry")
-        # The removal needs that tick, and may have run just before it.
-        if self.expired_shards():
-            self.time.skip(56)
-        wait_until(lambda: not self.expired_shards(), self.expired_shards)
+        # The removal needs that tick, and may have run just before it. A skip before it has run would waste its turn.
+        try:
+            wait_until(lambda: not self.expired_shards(), self.expired_shards, seconds=4)
+        except AssertionError:
+            self.time.skip(52)
+            wait_until(lambda: not self.expired_shards(), self.expired_shards)
 
     def wait_for_replicas(self) -> None:
         """A replica that applies a put or a tick only after a skip omits that skip from its running time."""
