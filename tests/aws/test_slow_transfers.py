@@ -95,6 +95,8 @@ def the_upload_of_an_event_does_not_use_up_the_timeout_of_a_trigger(node, proxy,
         assert proxy.received(FAR) < 1.05 * len(call.body)
 
 
+# The copy is read back, so it crosses the link twice. It shares the link with the renewals of the lease.
+@pytest.mark.alone
 def the_mirror_copies_a_record_at_the_minimum_rate(node, own_node, proxy, stream, tmp_path):
     data = os.urandom(600_000)
     shard = clients.kinesis(node.api).put_record(StreamName=stream, PartitionKey="k", Data=data)["ShardId"]
