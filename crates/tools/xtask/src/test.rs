@@ -208,7 +208,8 @@ pub fn screenshot(workspace: &Workspace) -> anyhow::Result<()> {
 fn rustdoc(dev: &Builder) -> anyhow::Result<()> {
     workspace::run(dev.cargo().args(["test", "--workspace", "--doc"]))?;
     [dev.cargo(), dev.tooling_cargo()].into_iter().try_for_each(|mut cargo| {
-        workspace::run(cargo.env("RUSTDOCFLAGS", "-D warnings").args(["doc", "--workspace", "--no-deps", "--locked"]))
+        cargo.env("RUSTDOCFLAGS", "-D warnings");
+        workspace::run(cargo.args(["doc", "--workspace", "--no-deps", "--locked", "--keep-going"]))
     })
 }
 

@@ -43,7 +43,7 @@ pub struct Survey {
 }
 
 impl Surveyor {
-    /// Queries all nodes, unless a `poll` has just started. Takes at most [`TIMEOUT`].
+    /// Queries all nodes, unless a `poll` has just started. Takes at most `TIMEOUT`.
     pub async fn survey(&self, poll: Option<ReportPoll>) -> Survey {
         let asked = Arc::clone(&self.view.load().map);
         let poll = poll.unwrap_or_else(|| ReportPoll::new(&self.router, &asked));
