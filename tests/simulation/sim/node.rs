@@ -56,6 +56,8 @@ const SCRUB_BYTES_PER_SECOND: NonZeroU64 = NonZeroU64::new(2 << 30).expect("it i
 const TICK_EVERY: Duration = Duration::from_secs(2);
 /// How long the first node holds the cluster at a lower feature level once a stream exists, unless it restarts.
 const UPGRADE_AFTER: Duration = Duration::from_secs(2);
+/// Such a cluster has no extents before this time of the run. It has grown by then, and its clients have begun.
+const EXTENTS_FROM: Duration = Duration::from_secs(20);
 
 /// A node across its restarts. Clones share it.
 #[derive(Clone)]
@@ -425,10 +427,11 @@ impl SimulatedNode {
         let (flush_after_bytes, flush_every) = (self.plan.flush_after_bytes, self.plan.flush_every);
         // The directory does not exist, which spares the simulated disk an unsynced write for each bucket.
         let scrub = ScrubOptions { bytes_per_second: SCRUB_BYTES_PER_SECOND, position_file: "/unsaved/scrub".into() };
+        let extents_from = if self.plan.first_level < FEATURE_LEVEL { EXTENTS_FROM } else { Duration::ZERO };
         let options = StorageOptions {
             scrub: self.plan.scrubs().then_some(scrub),
             tick_every: TICK_EVERY,
-            index_after: if self.plan.first_level < FEATURE_LEVEL { UPGRADE_AFTER } else { Duration::ZERO },
+            index_after: extents_from.saturating_sub(turmoil::sim_elapsed().unwrap_or_default()),
             // The records of a run are small. With zones, a leader outlines the reads below this size.
             follower_read_bytes_min: if self.plan.has_zones() { 8 << 10 } else { 1 },
             limits: None,
