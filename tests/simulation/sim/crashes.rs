@@ -5,6 +5,7 @@
 
 use crate::client::stream_name;
 use crate::cluster::Cluster;
+use crate::leftovers::is_unused_child;
 use crate::run::until;
 use anabranch_catalog::{Round, RoundStage, Shard, StreamMap};
 use anabranch_shard::ShardState;
@@ -103,7 +104,7 @@ fn reach(cluster: &mut Cluster, role: Role, step: Step) -> anyhow::Result<(Arc<R
 }
 
 /// Checks that reshards left nothing behind. Every replica must have exactly the catalog's shards, with the closed ones
-/// sealed.
+/// sealed. Crashes in quick succession can make a group unavailable. It then keeps the empty copy of a child that moved.
 ///
 /// # Errors
 /// There are leftovers, or the groups did not converge in time.
@@ -116,7 +117,10 @@ pub fn check_nothing_is_left(cluster: &mut Cluster) -> anyhow::Result<()> {
         let named = stream.shards().iter().filter(|shard| shard.group == group);
         let named: BTreeMap<ShardId, bool> = named.map(|shard| (shard.id, shard.is_open())).collect();
         for node in &cluster.nodes {
-            let stored = node.directory.shards(group).into_iter();
+            let stored = node.directory.shards(group).into_iter().filter(|stored| {
+                let has_moved = stream.shard(stored.epoch.shard).is_some_and(|shard| shard.group != group);
+                !(has_moved && is_unused_child(stored))
+            });
             let stored = stored.map(|shard| (shard.epoch.shard, shard.state == ShardState::Open));
             let stored: BTreeMap<ShardId, bool> = stored.collect();
             let number = node.number;

@@ -4,7 +4,7 @@ use crate::cluster::Cluster;
 use crate::plan::Plan;
 use crate::run::until;
 use anabranch_catalog::ShardMap;
-use anabranch_shard::{Parents, ShardState};
+use anabranch_shard::{Parents, Shard, ShardState};
 use anabranch_types::GroupId;
 use anyhow::Context;
 
@@ -33,14 +33,16 @@ fn leftovers(cluster: &Cluster, map: &ShardMap) -> Vec<String> {
                 let id = stored.epoch.shard;
                 let stream = map.stream(stored.stream);
                 let owner = stream.and_then(|stream| stream.shard(id)).map(|shard| shard.group);
-                // A reshard that is aborted, or that moves a child to another group, leaves that child unused.
-                let is_unused_child =
-                    stored.parents != Parents::None && stored.state == ShardState::Open && stored.newest.is_none();
-                if stream.is_none() || (owner != Some(group) && !is_unused_child) {
+                if stream.is_none() || (owner != Some(group) && !is_unused_child(&stored)) {
                     found.push(format!("{place} has {id} of stream {}, which belongs to {owner:?}", stored.stream));
                 }
             }
         }
     }
     found
+}
+
+/// A reshard that is aborted, or that moves a child to another group, leaves that child unused.
+pub fn is_unused_child(stored: &Shard) -> bool {
+    stored.parents != Parents::None && stored.state == ShardState::Open && stored.newest.is_none()
 }

@@ -29,7 +29,7 @@ const FOUND_WHERE_NODES_MOVE: Bug = Bug::AddsByOldView;
 /// For each bug, a seed that is known to find it. It is tried first.
 const LIKELY_SEEDS: [u64; Bug::ALL.len()] = [
     4, 1, 1, 1, 2, 9, 1, 12, 1, 2, 2, 17, 4, 1, 2, 3, 4, 3, 8, 2, 4, 16, 2, 18, 9, 32, 6, 34, 34, 34, 48, 36, 49, 47,
-    44, 47, 8,
+    44, 47, 16,
 ];
 /// How the message of a panic in the broker starts. The simulator's own checks are under `tests/`.
 const BROKER_PANIC: &str = "panicked at crates/";
@@ -56,17 +56,25 @@ const SLOW_CHECKS: &[(&str, Check)] = &[
 /// Runs the checks of a tier whose names contain `filter`.
 ///
 /// # Errors
-/// The first check that failed.
+/// Names the checks that failed.
 pub fn check(filter: &str, full: bool) -> anyhow::Result<()> {
     let checks = FAST_CHECKS.iter().chain(if full { SLOW_CHECKS } else { &[] });
     let names = Vec::from_iter(checks.clone().map(|(name, _)| *name));
     // Without `full`, the filter may come from `cargo test`, and name a test of another program.
     ensure!(!full || names.iter().any(|name| name.contains(filter)), "{filter:?} matches none of {names:#?}");
 
+    // The checks are long, so one failure must not hide the others.
+    let mut failed = Vec::new();
     for (name, check) in checks.filter(|(name, _)| name.contains(filter)) {
-        check().with_context(|| format!("test {name} ... FAILED"))?;
-        println!("test {name} ... ok");
+        match check() {
+            Ok(()) => println!("test {name} ... ok"),
+            Err(error) => {
+                println!("test {name} ... FAILED: {error:#}");
+                failed.push(name);
+            }
+        }
     }
+    ensure!(failed.is_empty(), "these checks failed: {failed:?}");
     Ok(())
 }
 
