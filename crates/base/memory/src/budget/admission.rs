@@ -15,7 +15,7 @@ const WAIT_MAX: Duration = Duration::from_secs(3);
 
 impl MemoryBudget {
     /// Waits until a request that will cost `bytes` may be read. Grow the charge as the body arrives. If that takes
-    /// [`SLOW_AFTER`](crate::SLOW_AFTER), call [`Charge::lapse`]. Cancel-safe.
+    /// [`SLOW_AFTER`](anabranch_runtime::SLOW_AFTER), call [`Charge::lapse`]. Cancel-safe.
     ///
     /// The unread body of an HTTP/2 request fills the window of its connection, so it waits only with one of `waits`.
     ///
