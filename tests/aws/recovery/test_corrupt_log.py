@@ -72,6 +72,21 @@ def after_a_clean_stop_no_entry_of_a_data_group_or_the_catalog_is_needed(start_n
     assert clients.kinesis(node.api).list_tags_for_stream(StreamName="orders")["Tags"][0]["Value"] == "the tag"
 
 
+def a_node_logs_that_it_drops_an_incomplete_batch(start_node, capfd):
+    node = start_node(*OPTIONS)
+    _put(node, "orders", "before")
+    node.stop()
+    _put(node.restart(), "orders", "is torn")
+    node.kill()
+    assert "incomplete end of the log" not in capfd.readouterr().err
+
+    [segment] = node.data_dir.glob("log/segment-*")
+    content = segment.read_bytes()
+    segment.write_bytes(content[: content.rindex(b"is torn")].ljust(len(content), b"\0"))
+    assert b"before" in _records(node.restart(), "orders")
+    assert "incomplete end of the log" in capfd.readouterr().err
+
+
 @pytest.mark.parametrize("damage", ["byte", "block"])
 def an_unflushed_entry_stops_the_start_whose_advice_returns_all_other_records(start_node, tmp_path, damage):
     node = start_node(*OPTIONS)

@@ -121,6 +121,13 @@ impl SegmentImage<'_> {
                 Some(_) | None => self.end_ordinal.is_some_and(|end| wanted < end),
             };
             if !confirmed {
+                if self.header(at).is_some_and(|header| Some(header.ordinal) == *expected) {
+                    tracing::warn!(
+                        segment = self.number,
+                        position = at,
+                        "dropping the incomplete end of the log. It was never acknowledged, unless the disk has lost synced data"
+                    );
+                }
                 return scanned;
             }
             if self.planted_bugs.stops_at_corruption {
