@@ -30,8 +30,13 @@ use lock::LOCK_FILE;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-/// Entries that are allowed in a directory without an identity. The key file is among them because a node may need it
-/// before it joins, and the certificate because it outlives [`DataDir::reset`]. A new identity ignores old epochs.
+/// What to do about a directory whose identity or store is damaged.
+pub(crate) const REMEDY: &str = "To recover, run `anabranch backup salvage` or restore a backup if the \
+    cluster has no other node left; otherwise keep the directory, and join as a new node with an empty one only if \
+    `anabranch health` on another node reports no lost majority";
+
+/// Entries that are allowed in a directory without an identity. The key file and the certificate are among them
+/// because a node may need them before it joins. A new identity ignores old epochs.
 const NOT_DATA: [&str; 8] = [
     LOCK_FILE,
     EPOCHS_FILE,

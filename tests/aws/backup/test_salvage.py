@@ -4,6 +4,7 @@ import hashlib
 import json
 import os
 import random
+import re
 import shutil
 import tarfile
 from pathlib import Path
@@ -138,6 +139,28 @@ def a_killed_node_is_salvaged_without_a_change_to_its_files(start_node, tmp_path
     assert "only one" in OFFLINE.error(
         "backup", "salvage", tmp_path / "other", "--data-dir", old.data_dir, new.data_dir
     )
+
+
+@pytest.mark.parametrize("damage", ["missing", "empty", "another cluster"])
+def the_catalog_replaces_a_damaged_identity(start_node, tmp_path, damage):
+    old, location = start_node("--stream", f"{STREAM}:1"), tmp_path / "backups"
+    _put(old, "backed up")
+    Commands(old.api).output("backup", "create", location)
+    _put(old, "only in the log")
+    old.kill()
+    identity = old.data_dir / "identity.toml"
+    text = identity.read_text()
+    if damage == "another cluster":
+        identity.write_text(re.sub('cluster_id = ".*"', f'cluster_id = "{"1" * 32}"', text))
+    else:
+        identity.unlink() if damage == "missing" else identity.write_text("")
+        assert "backup salvage" in OFFLINE.error("dev", "--listen", "127.0.0.1:0", "--data-dir", old.data_dir)
+
+    assert _salvage(location, old.data_dir)["uploaded_records"] == 1
+    assert _data(_restored(start_node, location)) == [b"backed up", b"only in the log"]
+
+    identity.write_text(re.sub("format = .*", "format = 99", text))
+    assert "newer build" in OFFLINE.error("backup", "salvage", tmp_path / "other", "--data-dir", old.data_dir)
 
 
 def survivors_are_merged_in_any_order_and_a_later_leader_wins(start_node, tmp_path):

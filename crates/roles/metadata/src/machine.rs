@@ -8,6 +8,7 @@ use anabranch_consensus::{
 #[cfg(feature = "planted-bugs")]
 use anabranch_runtime::planted;
 use anabranch_store::{Batch, Direction, Family, ProviderError, Store, StoreError, StoreProvider};
+use anabranch_types::ClusterId;
 use bytes::Bytes;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -159,6 +160,11 @@ impl CatalogMachine {
     #[must_use]
     pub fn at_level(self, level: u16) -> Self {
         CatalogMachine { level, ..self }
+    }
+
+    /// `None` before the bootstrap.
+    pub fn cluster(&self) -> Option<ClusterId> {
+        self.catalog.cluster().map(|cluster| cluster.id)
     }
 
     /// The view in which every applied change is published.

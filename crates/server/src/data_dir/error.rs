@@ -1,5 +1,6 @@
 //! Data directory errors.
 
+use super::REMEDY;
 use anabranch_types::ClusterId;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -23,7 +24,7 @@ pub enum DataDirError {
         /// The newest version that this build reads.
         known: u64,
     },
-    #[error("{path} is corrupt: {reason}. Restore it from a backup; a new identity would lose the directory's data", path = path.display())]
+    #[error("{path} is corrupt: {reason}. {REMEDY}", path = path.display())]
     Corrupt {
         /// The identity file.
         path: PathBuf,
@@ -32,7 +33,7 @@ pub enum DataDirError {
     #[error("directory {path} holds a local cluster: start it with `anabranch dev --nodes {nodes}`, or use another directory", path = path.display())]
     LocalCluster { path: PathBuf, nodes: u8 },
     /// The directory has files but no identity. Either the identity was lost or this is not a data directory.
-    #[error("directory {path} contains {found:?} but no {missing}: restore the file, or keep this directory and use an empty one", path = path.display())]
+    #[error("directory {path} contains {found:?} but no {missing}. If it is no data directory, use an empty one. {REMEDY}", path = path.display())]
     NoIdentity {
         path: PathBuf,
         /// The file that should be there.

@@ -1,8 +1,8 @@
 //! Startup errors.
 
-use super::log_witness::REMEDY;
 use crate::config::ConfigError;
 use crate::data_dir::DataDirError;
+use crate::data_dir::REMEDY;
 use anabranch_http::TlsError;
 use anabranch_metadata::MetadataError;
 use anabranch_storage::HostingError;

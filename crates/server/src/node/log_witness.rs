@@ -1,14 +1,11 @@
 //! Checks a store against its group's log, before opening it can delete a file.
 
+use crate::data_dir::REMEDY;
 use anabranch_consensus::AppliedState;
 use anabranch_store::{OpenError, ProviderError, Witness};
 use anabranch_types::DATA_LOSS_REMEDY;
 use anabranch_walog::GroupLog;
 use bytes::Bytes;
-
-pub(super) const REMEDY: &str = "To recover, run `anabranch backup salvage` or restore a backup if the \
-    cluster has no other node left; otherwise keep the directory, and join as a new node with an empty one only if \
-    `anabranch health` on another node reports no lost majority";
 
 /// Adds the way out to the error of a corrupt store, unless a quarantine has named it.
 pub(super) fn with_remedy(mut error: ProviderError) -> ProviderError {

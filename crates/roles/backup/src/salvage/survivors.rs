@@ -61,6 +61,12 @@ pub(super) struct Replica {
     pub changed: Timestamp,
 }
 
+struct CatalogReplica {
+    end: LogEnd,
+    cluster: Option<ClusterId>,
+    map: Arc<ShardMap>,
+}
+
 /// The files of one replica.
 struct Files {
     dirs: StateDirs,
@@ -69,6 +75,8 @@ struct Files {
     shared: Arc<SharedResources>,
 }
 
+/// The cluster that `identity.toml` names, or why it names none.
+type Identity = Result<ClusterId, String>;
 type Opening<M> = fn(Arc<dyn Store>) -> Result<M, Box<dyn Error>>;
 type Replaying<M> = fn(&mut Losses, &GroupLog, &mut M) -> Result<(), MachineError>;
 /// A store and the files that it lacks.
@@ -111,23 +119,18 @@ impl Survivors {
     /// error.
     pub fn open<'a>(job: &'a Job<'_>, dirs: &'a [PathBuf]) -> LocalBoxFuture<'a, Result<Self, BackupError>> {
         Box::pin(async move {
-            let (clusters, locks): (Vec<ClusterId>, Vec<Option<File>>) =
-                dirs.iter().map(|dir| Ok((cluster_of(dir)?, lock(dir)?))).collect::<Result<_, BackupError>>()?;
-            let Some(&cluster) = clusters.first() else { return failed("no data directory was given") };
-            if let Some((dir, other)) = dirs.iter().zip(&clusters).find(|(_, other)| **other != cluster) {
-                let first = dirs[0].display();
-                let dir = dir.display();
-                return failed(format!(
-                    "{first} belongs to cluster {cluster} and {dir} to {other}: pass those of only one"
-                ));
+            if dirs.is_empty() {
+                return failed("no data directory was given");
             }
+            let (identities, locks): (Vec<Identity>, Vec<Option<File>>) =
+                dirs.iter().map(|dir| Ok((identity_of(dir)?, lock(dir)?))).collect::<Result<_, BackupError>>()?;
 
             let scratch = tempfile::Builder::new().prefix("anabranch-salvage-").permissions(private()).tempdir();
             let scratch = scratch.or_else(|error| failed(format!("cannot create a directory in TMPDIR: {error}")))?;
             let shared = SharedResources::new(&SharedOptions::default()).or_else(|error| failed(error.to_string()))?;
             let shared = Arc::new(shared);
             let mut all = Survivors {
-                cluster,
+                cluster: ClusterId(0),
                 catalog: Arc::default(),
                 replicas: Vec::new(),
                 problems: Vec::new(),
@@ -138,13 +141,26 @@ impl Survivors {
             };
 
             let mut newest = (0, 0);
-            for (nth, dir) in dirs.iter().enumerate() {
-                (job.report)(&format!("reading {}", dir.display()));
-                if let Some((end, catalog)) = all.add(job, nth, dir, &shared).await?
-                    && end > newest
-                {
-                    newest = end;
-                    all.catalog = catalog;
+            for (nth, (dir, identity)) in dirs.iter().zip(identities).enumerate() {
+                let name = dir.display();
+                (job.report)(&format!("reading {name}"));
+                let catalog = all.add(job, nth, dir, &shared).await?;
+
+                // The catalog has checksums, which the identity lacks.
+                let cluster =
+                    catalog.as_ref().and_then(|catalog| catalog.cluster).map_or(identity, Ok).or_else(|cause| {
+                        failed(format!("{cause}; pass the data directory of a node, as a user that can read it"))
+                    })?;
+                if nth > 0 && cluster != all.cluster {
+                    let (first, known) = (dirs[0].display(), all.cluster);
+                    return failed(format!(
+                        "{first} belongs to cluster {known} and {name} to {cluster}: pass those of only one"
+                    ));
+                }
+                all.cluster = cluster;
+                if let Some(catalog) = catalog.filter(|catalog| catalog.end > newest) {
+                    newest = catalog.end;
+                    all.catalog = catalog.map;
                 }
             }
 
@@ -165,7 +181,7 @@ impl Survivors {
         nth: usize,
         dir: &Path,
         shared: &Arc<SharedResources>,
-    ) -> Result<Option<(LogEnd, Arc<ShardMap>)>, BackupError> {
+    ) -> Result<Option<CatalogReplica>, BackupError> {
         let name = dir.display().to_string();
         let log_dir = dir.join("log");
         let stores = dir.join("groups");
@@ -179,9 +195,9 @@ impl Survivors {
 
         // The catalog is the lowest group, so it is known before the others are read.
         let first = self.replicas.len();
-        let mut catalog: Option<(LogEnd, Arc<ShardMap>)> = None;
+        let mut catalog: Option<CatalogReplica> = None;
         for group in groups {
-            if catalog.as_ref().is_some_and(|(_, map)| is_spare(map, &self.replicas[first..], group, &logged)) {
+            if catalog.as_ref().is_some_and(|catalog| is_spare(&catalog.map, &self.replicas[first..], group, &logged)) {
                 continue;
             }
 
@@ -197,7 +213,11 @@ impl Survivors {
                     files.load_or_rebuild(group, |store| Ok(CatalogMachine::open(store, None)?), Losses::replay_catalog)
                 };
                 let (machine, _, found) = blocking(load).await?;
-                catalog = machine.map(|(machine, end)| (end, Arc::clone(&machine.view().load().map)));
+                catalog = machine.map(|(machine, end)| CatalogReplica {
+                    end,
+                    cluster: machine.cluster(),
+                    map: Arc::clone(&machine.view().load().map),
+                });
                 found
             } else {
                 let dir = name.clone();
@@ -211,7 +231,7 @@ impl Survivors {
 
         if log.is_some() {
             // A store that has applied entries has had a log.
-            let applied = catalog.iter().filter(|(end, _)| *end > (0, 0)).map(|_| GroupId::METADATA);
+            let applied = catalog.iter().filter(|catalog| catalog.end > (0, 0)).map(|_| GroupId::METADATA);
             let applied = applied.chain(self.replicas[first..].iter().map(|replica| replica.group));
             faults.extend(missing_log(dir, &logged, applied));
         }
@@ -448,18 +468,21 @@ fn end_of(machine: &impl Machine) -> LogEnd {
     machine.applied().last.map_or((0, 0), |last| (last.term, last.index))
 }
 
-fn cluster_of(dir: &Path) -> Result<ClusterId, BackupError> {
+/// Fails only for the directory of a newer build.
+fn identity_of(dir: &Path) -> Result<Identity, BackupError> {
     let path = dir.join("identity.toml");
-    let read = || -> Result<ClusterId, Box<dyn Error>> {
+    let mut format = None;
+    let mut read = || -> Result<ClusterId, Box<dyn Error>> {
         let identity: toml::Table = std::fs::read_to_string(&path)?.parse()?;
-        if identity.get("format").and_then(toml::Value::as_integer) > Some(DIRECTORY_FORMAT) {
-            return Err("a newer build has written it".into());
-        }
+        format = identity.get("format").and_then(toml::Value::as_integer);
         let id = identity.get("cluster_id").and_then(toml::Value::as_str).ok_or("it has no cluster_id")?;
         Ok(ClusterId(u128::from_str_radix(id, 16)?))
     };
-    let remedy = "pass the data directory of a node, as a user that can read it";
-    read().or_else(|error| failed(format!("cannot read {}: {error}; {remedy}", path.display())))
+    let identity = read().map_err(|error| format!("cannot read {}: {error}", path.display()));
+    if format > Some(DIRECTORY_FORMAT) {
+        return failed(format!("a newer build has written {}: salvage it with that build", dir.display()));
+    }
+    Ok(identity)
 }
 
 /// Takes a shared lock, which needs no write access and excludes a node. A copy of a directory may have no lock file.
