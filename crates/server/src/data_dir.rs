@@ -128,6 +128,11 @@ impl Opened {
             Opened::Empty(_) => None,
         }
     }
+
+    pub fn path(&self) -> &Path {
+        let (Opened::Member(DataDir { locked, .. }) | Opened::Empty(EmptyDir(locked))) = self;
+        &locked.path
+    }
 }
 
 impl EmptyDir {

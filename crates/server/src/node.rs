@@ -57,6 +57,7 @@ use frontends::Frontends;
 use memory::MemoryShares;
 use peers::PeerNet;
 use startup::Startup;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -83,10 +84,11 @@ impl Node {
     /// Creates a node that only serves its health and metrics endpoints.
     ///
     /// # Errors
-    /// [`StartError`] if the users file or a file of `cluster.tls` is invalid, or the listener is unusable.
+    /// [`StartError`] if the users file or a certificate is invalid, or a listener is unusable.
     pub fn new(
         env: Env,
         config: &NodeConfig,
+        data_dir: &Path,
         listeners: &Listeners,
         health: &Health,
         render_metrics: Render,
@@ -100,6 +102,7 @@ impl Node {
         memory.watch(&frontend_env);
 
         let frontends = Frontends::open(config, frontend_env, listeners, &memory.requests, health, render_metrics)?;
+        frontends.open_tls(config, data_dir, listeners)?;
         let transport = PeerTransport::open(config, listeners.bound()?, &work)?;
         Ok(Node {
             frontends,

@@ -4,6 +4,7 @@ import itertools
 import json
 import os
 import signal
+import socket
 import subprocess
 import threading
 
@@ -11,12 +12,13 @@ import clients
 import pytest
 import reading
 import tiered
-from cluster import wait_until
+from cluster import free_address, wait_until
 from data_commands import Commands, numbered
 from iam_roles import allow, policy
 from lease_tables import LeaseTable
 from python_library import aggregate
 from teams import Server
+from tls_server import TlsServer
 
 
 @pytest.fixture
@@ -242,3 +244,13 @@ def the_long_listing_shows_what_the_commands_have_changed(commands, name):
     commands.output("stream", "protect", name, "--off")
     commands.output("stream", "encrypt", name, "--off")
     assert row()[-2:] == ["off", "no"]
+
+
+def a_node_that_waits_to_join_says_so_on_its_tls_port(tmp_path):
+    server, api = TlsServer(tmp_path), free_address()
+    server.configure(tls_listen=api, cluster_peer_listen=free_address(), cluster_secret="s" * 40)
+    commands = Commands(f"https://{api}", **server.variables())
+    with Commands("", **server.environment) as processes, socket.create_server(("127.0.0.1", 0)) as silent:
+        processes.start("server", "--join", f"127.0.0.1:{silent.getsockname()[1]}")
+        for command in ("health", "status"):
+            wait_until(lambda command=command: "has not joined a cluster" in commands.error(command), command)

@@ -96,7 +96,7 @@ async fn run_in(
     crate::metrics::start_time().set(env.clock.wall().as_millis() as f64 / 1e3);
     env.tasks.spawn("metrics", OnFailure::Log, fold_histograms(env.clone(), metrics.clone()));
     let render = Arc::new(move || metrics.render());
-    let mut node = Node::new(env.clone(), config, &listeners, &health, render)?;
+    let mut node = Node::new(env.clone(), config, opened.path(), &listeners, &health, render)?;
 
     let identified = ensure_identity(config, opened, &listeners, node.transport(), &env);
     let Some(identified) = start_unless_stopped(&mut signals, identified).await else { return Ok(()) };

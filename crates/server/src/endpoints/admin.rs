@@ -152,11 +152,10 @@ impl Endpoints {
         }
         match (self.operations.get(), self.health.has_started().ok) {
             (Some(operations), _) => Ok(Arc::clone(operations)),
-            (None, false) => Err(admin_error(
-                StatusCode::SERVICE_UNAVAILABLE,
-                "Unavailable",
-                "temporarily unavailable: the node is starting",
-            )),
+            (None, false) => {
+                let reason = format!("temporarily unavailable: {}", self.health.is_ready().reasons.join("; "));
+                Err(admin_error(StatusCode::SERVICE_UNAVAILABLE, "Unavailable", &reason))
+            }
             (None, true) => {
                 Err(admin_error(StatusCode::NOT_IMPLEMENTED, "NotServed", "this node does not serve the admin API"))
             }

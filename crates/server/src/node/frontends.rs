@@ -8,7 +8,6 @@ mod certificate;
 use super::error::StartError;
 use super::roles::Roles;
 use crate::config::{Access, NodeConfig};
-use crate::data_dir::DataDir;
 use crate::endpoints::{Endpoints, Render};
 use crate::listeners::{self, Bound};
 use crate::open_files::OpenFiles;
@@ -30,6 +29,7 @@ use auth::{AuthConfig, Callers};
 use backends::Backends;
 use certificate::Certificate;
 use std::os::fd::AsFd;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -42,7 +42,7 @@ const DRAIN_RESERVE_MAX: Duration = Duration::from_secs(5);
 /// A node's listeners. They are bound first, so that a port conflict is reported immediately.
 pub struct Listeners {
     plain: TcpListener,
-    pub(super) tls: Option<TcpListener>,
+    tls: Option<TcpListener>,
     pub(super) peer: Option<TcpListener>,
 }
 
@@ -154,19 +154,16 @@ impl Frontends {
         Ok(Frontends { env, server, backends, endpoints, identities, callers })
     }
 
-    /// Starts accepting on the TLS port. May generate a self-signed certificate in the data directory.
+    /// Starts accepting on the TLS port. May generate a self-signed certificate in `data_dir`.
     pub(super) fn open_tls(
         &self,
         config: &NodeConfig,
-        directory: &DataDir,
-        listener: TcpListener,
+        data_dir: &Path,
+        listeners: &Listeners,
     ) -> Result<(), StartError> {
+        let Some(listener) = listeners.tls.as_ref().map(clone_listener).transpose()? else { return Ok(()) };
         let identity = match &config.tls {
-            None => TlsIdentity::self_signed_requiring(
-                &directory.path().join("tls"),
-                &own_names(config),
-                &config.tls_names,
-            )?,
+            None => TlsIdentity::self_signed_requiring(&data_dir.join("tls"), &own_names(config), &config.tls_names)?,
             Some(files) => {
                 let certificate = Certificate::open(files)?;
                 let identity = certificate.identity();
@@ -326,7 +323,6 @@ mod tests {
     use super::*;
     use crate::config::EXAMPLE;
     use anabranch_types::Timestamp;
-    use std::path::Path;
 
     /// Returns the share of `drain_timeout` that in-flight requests get.
     fn requests_get(drain_timeout: Duration) -> Duration {

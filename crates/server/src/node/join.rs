@@ -88,7 +88,9 @@ impl<'a> JoinClient<'a> {
                     Ok(JoinReply::Welcome(welcome)) => return Ok(Some(welcome)),
                     Ok(JoinReply::NoCluster) => without_cluster += 1,
                     Ok(JoinReply::Rejected { reason }) => return Err(StartError::Rejected { reason }),
-                    Err(error) => tracing::info!(%error, "no response from a cluster member; retrying"),
+                    Err(error) => {
+                        tracing::info!(%error, "a cluster member is unreachable or lacks a majority; retrying")
+                    }
                 }
             }
             if give_up(without_cluster == members.len()) {

@@ -41,9 +41,6 @@ impl Startup<'_> {
         let Startup { config, directory, bound, .. } = *self;
         let identity = *directory.identity();
         let work = self.node.work.clone();
-        if let Some(listener) = listeners.tls {
-            self.node.frontends.open_tls(config, directory, listener)?;
-        }
 
         let mark = RestoredMark::read(directory.path()).map_err(StartError::Mark)?;
         self.node.transport.options().hold.set(mark.is_some());

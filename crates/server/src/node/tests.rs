@@ -14,7 +14,7 @@ async fn a_drained_node_rejects_puts_that_outlived_their_connection() {
     let listeners = Listeners::bind(&config).await.expect("a free port");
 
     let (health, metrics) = (Health::new(), Arc::new(String::new));
-    let mut node = Node::new(env, &config, &listeners, &health, metrics).expect("a new node");
+    let mut node = Node::new(env, &config, directory.path(), &listeners, &health, metrics).expect("a new node");
     node.start(&config, &directory, listeners).await.expect("it starts");
     let writable = node.writable.clone();
     assert!(writable.check().is_ok());
