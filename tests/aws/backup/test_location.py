@@ -61,6 +61,7 @@ def one_flipped_byte_is_found_survived_and_replaced(start_node, tmp_path):
     restored = target.run("backup", "restore", location, "--allow-gaps")
     [[survivor]] = reading.stream_to_tip(clients.kinesis(new.api), "hit").values()
     assert restored.returncode == 1 and b"gap in hit: 1 records" in restored.stdout
+    assert b"except for 1 of those records" in restored.stdout
     assert f"between its start and {survivor['SequenceNumber']}".encode() in restored.stdout
     assert _data(new.api, "intact") == _data(old.api, "intact")
     target.output("health")

@@ -123,7 +123,7 @@ impl Job<'_> {
         for earlier in previous.generation..cluster.generation {
             if has_less || self.repository.generation(earlier + 1).await?.is_none() {
                 self.warn(format!(
-                    "backup {} is the last from before a recovery, and is kept for seven days",
+                    "backup {} is the last from before a recovery or a restore, and is kept for seven days",
                     previous.id
                 ));
                 return self.repository.touch(&pin_name(&previous.id, previous.cluster)).await.map(|()| true);

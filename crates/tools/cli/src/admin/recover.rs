@@ -63,7 +63,7 @@ pub(super) async fn recover(args: &RecoverArgs) -> anyhow::Result<()> {
     if !planned.plan.groups.is_empty() {
         if !args.yes && !std::io::stdin().is_terminal() {
             args.client.print(&planned, &plan_lines(&planned).join("\n"))?;
-            bail!("nothing was changed: to accept this plan, run `{}`", confirmed_command(args));
+            bail!("nothing was changed: to accept this plan, run the same command with --yes");
         }
         plan_lines(&planned).iter().for_each(|line| note(line));
         ensure!(args.yes || ask()?, "nothing was changed");
@@ -138,14 +138,6 @@ async fn follow(client: &AdminClient, query: &RecoverGroups) -> Result<Vec<Recov
     };
     wait_at_most(None, &Env::system(), poll).await?;
     Ok(recovered)
-}
-
-fn confirmed_command(args: &RecoverArgs) -> String {
-    let ids: Vec<String> = args.lost_nodes.iter().map(u64::to_string).collect();
-    let lost = if ids.is_empty() { String::new() } else { format!(" --lost-nodes {}", ids.join(",")) };
-    let corrupt = if args.discard_corrupt { " --discard-corrupt" } else { "" };
-    let generation = args.generation.map(|number| format!(" --generation {number}")).unwrap_or_default();
-    format!("anabranch group recover{lost}{corrupt}{generation} --yes")
 }
 
 fn nodes(ids: &[u64]) -> String {

@@ -89,7 +89,11 @@ pub(super) fn verified(
 }
 
 pub(super) fn restored(restored: &Restored) -> String {
-    let mut text = format!("restored backup {}: {}\n", restored.backup.id, contents(&restored.backup));
+    let mut text = format!("restored backup {}: {}", restored.backup.id, contents(&restored.backup));
+    text += &match restored.gaps.iter().map(|gap| gap.records).sum::<u64>() {
+        0 => "\n".to_owned(),
+        skipped => format!(", except for {skipped} of those records\n"),
+    };
     let began = &restored.backup.created;
     text += &if restored.backup.salvaged {
         format!(
