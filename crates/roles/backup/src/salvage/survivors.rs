@@ -152,7 +152,8 @@ impl Survivors {
                         failed(format!("{cause}; pass the data directory of a node, as a user that can read it"))
                     })?;
                 if nth > 0 && cluster != all.cluster {
-                    let (first, known) = (dirs[0].display(), all.cluster);
+                    let first = dirs[0].display();
+                    let known = all.cluster;
                     return failed(format!(
                         "{first} belongs to cluster {known} and {name} to {cluster}: pass those of only one"
                     ));
