@@ -232,6 +232,26 @@ def a_release_is_upgraded_under_load_rolled_back_upgraded_again_and_finished(pee
     writers.assert_stored(client)
 
 
+def a_finish_right_after_the_last_start_is_rejected_only_for_a_link_that_cannot_pass_tls(peers, make_cluster, release):
+    cluster = make_cluster(groups=1)
+    members = _start(cluster, release, 3, peers.prepare)
+    # Without a wait, a restart can fit between two of a peer's checks of its links.
+    for member in members:
+        member.stop()
+        member.start_command[0] = nodes.binary()
+        member.start()
+
+    def finish():
+        result = operator(members[0]).run("upgrade", "finish")
+        return b"does not respond" not in result.stderr and result
+
+    result = wait_until(finish, "the response of the last node")
+    if peers.pass_tls:
+        assert result.returncode == 0, result.stderr
+    else:
+        assert b"only without TLS" in result.stderr
+
+
 def a_cluster_of_the_release_without_a_secret_keeps_its_members(make_cluster, release):
     def remove_secret(members):
         for file in (Path(member.start_command[-1]) for member in members):

@@ -103,7 +103,7 @@ impl Upgrade {
         let build = self.update.feature_level;
         let mut update = self.update.clone();
         // A peer that is still down could hide an obstacle, so such a finish waits until all nodes respond.
-        if !self.wait.length.is_zero() || !self.unchecked_peers().is_empty() || self.check_obstacles().await {
+        if !self.wait.length.is_zero() || !self.unchecked_peers().is_empty() || self.check_obstacles(Vec::new()).await {
             update.feature_level = build.min(self.view.load().feature_level);
         }
         while let Err(rejection) = announce(&self.metadata, update.clone(), zone.clone(), &self.env).await {
@@ -135,8 +135,7 @@ impl Upgrade {
 
     /// The level of the build of `node`. The catalog has a lower one during the wait.
     pub fn build_level(&self, node: &Node) -> u16 {
-        let reported = self.builds.lock().0.get(&node.id).and_then(|report| Some(report.as_ref()?.feature_level));
-        reported.filter(|_| self.is_pending()).unwrap_or(node.feature_level)
+        self.builds.lock().level(node.id).filter(|_| self.is_pending()).unwrap_or(node.feature_level)
     }
 
     /// Lets every node announce its build, and returns the cluster's level. The level rises with the last
@@ -156,11 +155,10 @@ impl Upgrade {
                  `anabranch node ls` no longer lists it"
             )));
         }
-        if let obstacles @ [_, ..] = &builds.obstacles()[..] {
-            return Err(OperationError::Rejected(obstacles.join("; ")));
-        }
+        reject_obstacles(&builds)?;
 
-        self.call_all(UpgradeCall::Finish).await;
+        // The link to a node that has just started is first checked here.
+        reject_obstacles(&self.call_all(UpgradeCall::Finish).await)?;
         if self.view.wait_within(CALL_TIMEOUT, |view| view.feature_level >= target).await.is_none() {
             let reason = "not every node has confirmed the upgrade: see `anabranch health`, and run the command again";
             return Err(OperationError::Unavailable(reason.to_owned()));
@@ -205,10 +203,17 @@ impl Upgrade {
     }
 }
 
+fn reject_obstacles(builds: &Builds) -> Result<(), OperationError> {
+    match &builds.obstacles()[..] {
+        [] => Ok(()),
+        obstacles => Err(OperationError::Rejected(obstacles.join("; "))),
+    }
+}
+
 impl UpgradeNode for Upgrade {
     fn upgrade(&self, call: UpgradeCall) -> BoxFuture<'_, Result<UpgradeReport, NodeError>> {
         Box::pin(async move {
-            if call == UpgradeCall::Finish && self.is_pending() && !self.check_obstacles().await {
+            if call == UpgradeCall::Finish && self.is_pending() && !self.check_obstacles(self.unchecked_peers()).await {
                 let outcome = propose(&self.metadata, &self.update).await?;
                 outcome.map_err(NodeError::unavailable)?;
                 self.metadata.version().await?;

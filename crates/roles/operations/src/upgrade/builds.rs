@@ -18,6 +18,11 @@ impl Builds {
         self.reports().map(|report| report.feature_level).max().unwrap_or(0)
     }
 
+    /// The level of the build of `node`, if it has responded.
+    pub fn level(&self, node: NodeId) -> Option<u16> {
+        Some(self.0.get(&node)?.as_ref()?.feature_level)
+    }
+
     pub fn older(&self) -> Vec<u64> {
         self.below(self.target()).map(|node| node.0).collect()
     }
@@ -33,7 +38,7 @@ impl Builds {
         self.0.iter().filter(|(_, report)| report.is_none()).map(|(node, _)| node.0).collect()
     }
 
-    /// Each sentence once. None while a node is older: it has no TLS, and rejects the keys that the remedies add.
+    /// Each sentence once. None while a node is older, because it rejects the keys that the remedies add.
     pub fn obstacles(&self) -> Vec<String> {
         let all: BTreeSet<_> = self.reports().flat_map(|report| &report.obstacles).collect();
         if self.older().is_empty() { all.into_iter().cloned().collect() } else { Vec::new() }

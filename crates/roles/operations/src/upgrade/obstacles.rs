@@ -23,11 +23,18 @@ impl Upgrade {
         self.view.load().map.nodes().map(|node| node.id).filter(|node| applies && *node != self.update.node).collect()
     }
 
-    /// Updates this node's obstacles, and returns whether it has any.
-    pub(super) async fn check_obstacles(&self) -> bool {
+    /// Those of them that have reported a build with TLS. A check of an older build says nothing about its link, and the
+    /// result would outlast the peer's upgrade.
+    pub(super) fn upgraded_peers(&self) -> Vec<NodeId> {
+        let builds = self.builds.lock();
+        self.unchecked_peers().into_iter().filter(|peer| builds.level(*peer) >= Some(PEER_ENCRYPTION_LEVEL)).collect()
+    }
+
+    /// Updates this node's obstacles from its users and its links to `peers`, and returns whether it has any.
+    pub(super) async fn check_obstacles(&self, peers: Vec<NodeId>) -> bool {
         let this = self.update.node;
         let check = |peer| async move { self.links.needs_plaintext(peer).await.then_some(peer) };
-        let peers = join_all(self.unchecked_peers().into_iter().map(check)).await;
+        let peers = join_all(peers.into_iter().map(check)).await;
         let links = peers.into_iter().flatten().take(LISTED_MAX).map(|peer| {
             format!(
                 "node {this} reaches node {peer} only without TLS: let the proxy between them forward TCP, or set \

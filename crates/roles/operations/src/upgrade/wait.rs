@@ -75,7 +75,7 @@ impl Upgrade {
         let mut announced_at = None;
         while self.is_pending() {
             self.check_settings().await;
-            let is_held = self.check_obstacles().await;
+            let is_held = self.check_obstacles(self.upgraded_peers()).await;
             let builds = self.call_all(UpgradeCall::Report).await;
             let now = self.env.clock.monotonic();
             let waited = builds.count(self.wait.waited(), now.saturating_sub(counted_at).min(ROUND_MAX));
