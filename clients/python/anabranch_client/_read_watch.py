@@ -14,6 +14,9 @@ from ._inbox import Inbox
 from ._timers import BYTES_PER_SECOND_MIN, CHECK_SECONDS, LATE_SECONDS, PATIENT_SECONDS, Patience
 
 _LARGEST_RECORD_SECONDS = (10 << 20) / BYTES_PER_SECOND_MIN
+# A check waits behind the bytes of an unfinished event: the node's 128 KiB that are unsent, a segment of 64 KiB by
+# which the kernel can exceed that, as much in flight, and two frames.
+_CHECK_SECONDS_MAX = (288 << 10) / BYTES_PER_SECOND_MIN
 
 
 class ReadWatch:
@@ -67,8 +70,7 @@ class ReadWatch:
         seconds = now() - self._checked_at
         if self._check:
             is_slow = read_bytes - self._read_before_check < seconds * BYTES_PER_SECOND_MIN / 2
-            # At the minimum rate, a check waits for up to `LATE_SECONDS` behind the bytes of an unfinished event.
-            is_late = seconds > CHECK_SECONDS + LATE_SECONDS and is_slow
+            is_late = seconds > _CHECK_SECONDS_MAX and is_slow
             return is_late and not self._check_patience.excuses(self._checked_at, PATIENT_SECONDS)
 
         if self._channel and seconds >= pause:
