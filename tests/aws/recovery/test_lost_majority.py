@@ -6,11 +6,14 @@ import signal
 
 import clients
 import cluster as clusters
+import grpc
+import grpc_stubs
 import operators
 import pytest
 from botocore.exceptions import ClientError
 from cluster import wait_until
 from data_commands import Commands
+from grpc_stubs import pb
 
 # Two per node, so that the cluster creates no more. The coordination group gets the next ID.
 DATA_GROUPS = 10
@@ -132,6 +135,40 @@ def a_group_cannot_skip_intact_records_of_a_shard_that_is_unavailable(start_clus
     shards = operators.told(api, "consumer", "describe", "s", "g")["shards"]
     unread = [shard["shard_id"] for shard in shards if shard["lag_millis"] is None]
     assert "cannot be read now" in anabranch.error("consumer", "skip", "s", "g", "--through", newest[unread[0]])
+    cluster.start_all()
+
+
+def a_shard_that_stops_responding_ends_one_consume_call_and_not_the_next(start_cluster):
+    cluster = start_cluster("--no-limits", nodes=5, groups=DATA_GROUPS)
+    victims, _ = _choose_victims(cluster, coordination_fails=False)
+    api = next(member.api for node, member in cluster.nodes.items() if node not in victims)
+    kinesis, groups = clients.kinesis(api, attempts=3), grpc_stubs.consumer_groups(api)
+    kinesis.create_stream(StreamName="s", ShardCount=4 * DATA_GROUPS)
+    shards = {record["ShardId"] for record in _put_to_every_shard(kinesis, "s")}
+    request = pb.ConsumeRequest(
+        group=pb.GroupRef(stream={"name": "s"}, name="g"), worker_name="w", lease_time={"seconds": 600}
+    )
+
+    def read(events, shards_read):
+        for event in events:
+            if event.HasField("records"):
+                shards_read.add(event.records.lease.shard_id)
+            if shards_read == shards:
+                return
+
+    events = groups.Consume(request, timeout=60)
+    read(events, set())
+    for node in victims:
+        cluster.nodes[node].kill()
+    with pytest.raises(grpc.RpcError, match="cannot reach the leader of shardId-") as ended:
+        list(events)
+    assert ended.value.code() == grpc.StatusCode.UNAVAILABLE
+
+    # Longer than a read waits for a leader.
+    events, shards_read = groups.Consume(request, timeout=15), set()
+    with pytest.raises(grpc.RpcError) as ended:
+        read(events, shards_read)
+    assert ended.value.code() == grpc.StatusCode.DEADLINE_EXCEEDED and shards_read
     cluster.start_all()
 
 

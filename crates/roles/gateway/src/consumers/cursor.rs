@@ -50,7 +50,7 @@ pub(crate) struct Cursor {
     /// That of its last read.
     pub millis_behind_latest: u64,
     /// Whether a read has passed a barrier of its own.
-    has_read: bool,
+    pub has_read: bool,
     /// The grant that its next read waits for. 0 at the tip.
     expected_bytes: usize,
     /// The position and the time of its own last read, if that reached the tip.

@@ -40,6 +40,9 @@ pub(super) struct Reader {
     /// Opened at `position` by the first read.
     pub cursor: Option<Cursor>,
     pub is_new: bool,
+    /// Set when the shard's leader no longer responds. This node may be the cause, so the call ends and the worker tries
+    /// another. A shard that is down for all nodes ends only one call, because it never responds to the next.
+    pub is_cut_off: bool,
     /// The reader ends after its current read once the session drops this token. Cancelling instead would reset one peer
     /// stream per lease at once.
     pub is_wanted: Weak<()>,
@@ -96,7 +99,7 @@ impl Reader {
                 Err(error) => error,
             };
 
-            if matches!(error.code, ErrorCode::ServiceUnavailable | ErrorCode::ResourceNotFound) {
+            if matches!(error.code, ErrorCode::ServiceUnavailable | ErrorCode::ResourceNotFound) && !self.is_cut_off {
                 // An unavailable shard must not stop the worker's other shards. An expired one soon loses its lease.
                 shared.gateway.env.sleep(MOMENT).await;
             } else if !UNREADABLE.contains(&error.code) {
@@ -206,6 +209,11 @@ impl Reader {
                 | Failure::Decode(_)),
             ) => {
                 return Err(cursor.explain(failure));
+            }
+            // The router reports these only at the deadline, which leaves time for an election.
+            Err(Failure::Read(NodeError::NotLeader { .. } | NodeError::Unknown { .. })) if cursor.has_read => {
+                self.is_cut_off = true;
+                return Err(messages::not_yet(format!("this node cannot reach the leader of {}", lease.shard)));
             }
             Err(Failure::Read(error)) => return Err(messages::not_yet(error)),
         };

@@ -225,6 +225,7 @@ impl Session {
                     position: lease.position,
                     cursor: None,
                     is_new: true,
+                    is_cut_off: false,
                     is_wanted,
                 };
                 spawn(&self.shared.gateway, reader.run(self.sender.clone()));
