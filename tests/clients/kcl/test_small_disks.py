@@ -4,13 +4,13 @@ import base64
 import itertools
 import random
 import re
-import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
 import clients
 import disks
+import operators
 import pytest
 import seaweed
 import servers
@@ -21,14 +21,12 @@ from data_commands import SECONDS_MAX, Commands
 from node import binary
 from queue_client import Queue, pb, rpc
 from signed_consumer import signed_channel
-from splitting import groups_of, split
-from tiered import KEYS, metric, storage
+from splitting import groups_of
+from tiered import KEYS, metric
 
 STREAM = "ledger"
 # The log and the reserve for flushes take over 400 MiB of it.
 DISK_MIB = 640
-# A split needs space above the reserve, which the writers leave only once the released buckets are deleted.
-SPLIT_FREE_MIB = 270
 RECORDS_PER_CALL = 32
 WRITERS = 3
 BACKOFF_SECONDS = 0.2
@@ -73,10 +71,19 @@ tier = {{ location = "s3://{seaweed.BUCKET}/tier", endpoint = "{tier.endpoint}",
     cluster.nodes[member.id] = member
 
 
-def _free_mib(api, small):
-    """What is left after a split has copied the records that are not released yet."""
-    stored = storage(api, STREAM).get("stored_bytes", DISK_MIB << 20)
-    return (min(shutil.disk_usage(disk.folder).free for disk in small) - stored) >> 20
+def _split_largest_group(api):
+    """The writers fill the disks, so a split has space only once the released buckets are deleted."""
+    before = groups_of(api, STREAM)
+    [(group, _)] = before.most_common(1)
+
+    def is_split():
+        done = operators.ask(api, "group", "split", str(group))
+        assert done.returncode == 0 or "for both halves" in done.stderr, done.stderr
+        print(done.stderr, end="", flush=True)
+        return done.returncode == 0
+
+    wait_until(is_split, "space for the split", 300)
+    wait_until(lambda: len(groups_of(api, STREAM)) > len(before), "shards in the new group")
 
 
 class _Writers:
@@ -156,8 +163,7 @@ def every_reader_gets_ten_disks_of_records_after_a_reshard_a_group_split_and_a_r
     writers.fill_to(cluster.apis(), 4 * DISK_MIB)
     queue.reshard(6)
     writers.fill_to(cluster.apis(), 7 * DISK_MIB)
-    wait_until(lambda: _free_mib(api, small) >= SPLIT_FREE_MIB, lambda: f"more than {_free_mib(api, small)} MiB", 300)
-    split(api, groups_of(api, STREAM).most_common(1)[0][0])
+    _split_largest_group(api)
     writers.fill_to(cluster.apis(), 10 * DISK_MIB)
     cluster.kill_all()
     cluster.start_all()
