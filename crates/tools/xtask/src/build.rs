@@ -15,6 +15,10 @@ pub const TOOLING: &str = "tests/tooling";
 /// except releases have it.
 const TOKIO_UNSTABLE: [&str; 2] = ["--cfg", "tokio_unstable"];
 
+/// Cargo shares artifacts only within a profile's folder, and only `test` uses the folder of `dev`. So the other
+/// profiles are built as `test`, which inherits from the one that this variable names.
+const TEST_PROFILE_VARIABLE: &str = "CARGO_PROFILE_TEST_INHERITS";
+
 /// A profile of the root `Cargo.toml`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Profile {
@@ -22,7 +26,7 @@ pub enum Profile {
     Dev,
     /// Optimises the crates in which a simulation spends its time, and shares the others with `Dev`.
     Simulation,
-    /// Optimised, without assertions. Used by `run --optimised`.
+    /// Optimised, without assertions. Used by `run --optimised`, and for the last release in the soak.
     Quick,
     /// Optimised, with assertions. Used by `build` and the full test tier.
     Optimised,
@@ -57,11 +61,9 @@ impl<'a> Builder<'a> {
     }
 
     /// Cargo for `test`, and for `build --profile test`. Both then use this builder's profile.
-    ///
-    /// Cargo shares artifacts only within a profile's folder, and only `test` uses the folder of `dev`.
     pub fn test_cargo(&self) -> Command {
         let mut cargo = self.cargo();
-        cargo.env("CARGO_PROFILE_TEST_INHERITS", self.profile.name());
+        cargo.env(TEST_PROFILE_VARIABLE, self.profile.name());
         cargo
     }
 
@@ -69,9 +71,10 @@ impl<'a> Builder<'a> {
         if self.profile == Profile::Release { &[] } else { &TOKIO_UNSTABLE }
     }
 
-    /// Cargo in another checkout. It reuses the compiled dependencies, and writes its programs below `source/target`.
-    pub fn cargo_in(&self, source: &Path) -> Command {
-        let mut cargo = self.sharing_cargo(&source.join("target"));
+    /// `cargo build` in another checkout. It reuses the compiled dependencies, and writes its programs below
+    /// `source/target`.
+    pub fn build_in(&self, source: &Path) -> Command {
+        let mut cargo = self.build_command(&source.join("target"));
         cargo.current_dir(source);
         cargo
     }
@@ -149,14 +152,20 @@ impl<'a> Builder<'a> {
     /// # Errors
     /// When the build fails.
     pub fn build(&self, targets: &[&str]) -> anyhow::Result<()> {
-        let (mut cargo, options): (Command, &[&str]) = match self.profile {
+        workspace::run(self.build_command(&self.programs()).args(targets))
+    }
+
+    fn build_command(&self, programs: &Path) -> Command {
+        let mut cargo = self.sharing_cargo(programs);
+        cargo.arg("build");
+        match self.profile {
             // An example selects the dev-dependencies. All crates then get the features that the tests need, and none
             // is compiled twice.
-            Profile::Dev => (self.cargo(), &["--workspace", "--examples"]),
-            Profile::Release => (self.cargo(), &["--release"]),
-            _ => (self.test_cargo(), &["--workspace", "--profile", "test"]),
+            Profile::Dev => cargo.args(["--workspace", "--examples"]),
+            Profile::Release => cargo.arg("--release"),
+            _ => cargo.env(TEST_PROFILE_VARIABLE, self.profile.name()).args(["--workspace", "--profile", "test"]),
         };
-        workspace::run(cargo.arg("build").args(options).args(targets))
+        cargo
     }
 
     /// Explains the long wait before Cargo compiles RocksDB.
@@ -170,11 +179,11 @@ impl<'a> Builder<'a> {
 }
 
 impl Profile {
-    fn folder(self) -> &'static str {
+    pub fn folder(self) -> &'static str {
         if self == Profile::Release { "release" } else { "debug" }
     }
 
-    fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Profile::Dev => "dev",
             Profile::Simulation => "simulation",

@@ -198,7 +198,9 @@ impl Command {
             Command::Test { part, tier } => test::test(workspace, part, tier),
             Command::TestSelected { part, tier, args } => test::selected(workspace, part, tier, &args),
             Command::Build { release } => build::build(workspace, release),
-            Command::BuildLastRelease => last_release::server(workspace).map(|path| println!("{}", path.display())),
+            Command::BuildLastRelease => {
+                last_release::server(workspace, build::Profile::Dev).map(|path| println!("{}", path.display()))
+            }
             Command::Dist { server } => dist::dist(workspace, server.as_deref()),
             Command::ReleaseBuild => release::build(workspace),
             Command::ReleaseAssemble => release::assemble(workspace),

@@ -1,4 +1,5 @@
-//! The server of the last release, which the upgrade tests start from. It is built once, from the git history.
+//! The server of the last release, which the upgrade tests start from. It is built from the git history, once for
+//! each profile.
 
 use crate::build::{Builder, Profile};
 use crate::prerequisites::{self, Purpose};
@@ -16,8 +17,8 @@ const COMMIT: &str = "6388744ce9a47f5ce9a8f28352965461e58a6b6a";
 ///
 /// # Errors
 /// When the commit cannot be fetched, or the build fails.
-pub fn server(workspace: &Workspace) -> anyhow::Result<PathBuf> {
-    let folder = workspace.target().join("releases").join(COMMIT);
+pub fn server(workspace: &Workspace, profile: Profile) -> anyhow::Result<PathBuf> {
+    let folder = workspace.target().join("releases").join(COMMIT).join(profile.name());
     fs::create_dir_all(&folder).with_context(|| format!("create {}", folder.display()))?;
     // Several checkouts can share the target directory.
     let lock = File::create(folder.join("lock"))?;
@@ -31,14 +32,14 @@ pub fn server(workspace: &Workspace) -> anyhow::Result<PathBuf> {
     let source = folder.join("source");
     check_out(workspace, &source)?;
     copy_profiles(workspace, &source.join("Cargo.toml"))?;
-    let mut cargo = Builder::new(workspace, Profile::Dev).cargo_in(&source);
+    let mut cargo = Builder::new(workspace, profile).build_in(&source);
     // The release's crates must not be taken for those of this checkout, which may have the same version.
     cargo.env_remove(workspace::WRAPPER_VARIABLE).env("CARGO_INCREMENTAL", "0");
     // Nor for those of a checkout that is older than the wrapper. The dependencies have a fixed value.
     cargo.env("CARGO_PROFILE_DEV_CODEGEN_UNITS", "4");
-    // The examples select the dev-dependencies, so the dependencies get the features that the tests compiled them with.
-    workspace::run(cargo.args(["build", "--locked", "--workspace", "--bin", "anabranch", "--examples"]))?;
-    fs::rename(source.join("target/debug/anabranch"), &binary).context("keep the release's binary")?;
+    workspace::run(cargo.args(["--locked", "--bin", "anabranch"]))?;
+    let built = source.join("target").join(profile.folder()).join("anabranch");
+    fs::rename(built, &binary).context("keep the release's binary")?;
     fs::remove_dir_all(&source).with_context(|| format!("remove {}", source.display()))?;
     Ok(binary)
 }

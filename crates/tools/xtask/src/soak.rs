@@ -29,7 +29,8 @@ pub fn soak(workspace: &Workspace, words: &[String]) -> anyhow::Result<()> {
     let server = server.map_or_else(|| Builder::new(workspace, Profile::Optimised).server(), Ok)?;
     let release = match env::var_os(last_release::VARIABLE) {
         Some(path) => std::path::absolute(path)?,
-        None => last_release::server(workspace)?,
+        // Unoptimised, three nodes cannot serve the load on two cores.
+        None => last_release::server(workspace, Profile::Quick)?,
     };
     for binary in [&server, &release] {
         ensure!(binary.is_file(), "{} does not exist: build it, or correct the path", binary.display());

@@ -32,7 +32,7 @@ impl<'a> Suites<'a> {
     /// Gives later suites the last release's binary, unless the environment names one.
     pub fn add_last_release(&mut self) -> anyhow::Result<()> {
         if env::var_os(last_release::VARIABLE).is_none_or(|path| path.is_empty()) {
-            self.last_release = Some(last_release::server(self.workspace)?.display().to_string());
+            self.last_release = Some(last_release::server(self.workspace, Profile::Dev)?.display().to_string());
         }
         Ok(())
     }
