@@ -1,8 +1,10 @@
 """`anabranch trigger` after retention has removed records that it had not read."""
 
 import json
+import os
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from itertools import dropwhile
 
 import grpc
 from clocks import confirm_clock, shifted_clock
@@ -68,12 +70,16 @@ def a_gap_is_recorded_if_the_previous_worker_never_finished_a_record(start_node,
 
 
 @contextmanager
-def _unavailable(api, shards):
-    """A gRPC proxy that acts as a node without a quorum for `shards`: their reads fail, and their leases are silent."""
+def _unavailable(api, shards, calls):
+    """A gRPC proxy that acts as a node without a quorum for `shards`: their reads fail, and their leases are silent.
+
+    It appends the name and the context of each call to `calls`.
+    """
 
     class Forward(grpc.GenericRpcHandler):
         def service(self, details):
             def forward(request, context):
+                calls.append((details.method.rpartition("/")[2], context))
                 if details.method.endswith("/GetShardIterator") and any(shard.encode() in request for shard in shards):
                     context.abort(grpc.StatusCode.UNAVAILABLE, "no leader")
                 call = channel.unary_stream(details.method)(request, metadata=details.invocation_metadata)
@@ -93,7 +99,7 @@ def _unavailable(api, shards):
 
 
 def an_unavailable_shard_has_a_gap_and_an_idle_one_has_none(start_node, tmp_path):
-    node, jump = start_node("--groups=1"), tmp_path / "jump"
+    node, jump, calls = start_node("--groups=1"), tmp_path / "jump", []
     stream, (checkpointed, unstarted, idle) = Stream(node.api).create(3), map(shard_id, range(3))
 
     def put(shard, data):
@@ -107,17 +113,26 @@ def an_unavailable_shard_has_a_gap_and_an_idle_one_has_none(start_node, tmp_path
     node.stop()
     node.environment = shifted_clock(tmp_path, 24 - 10 / 60)
     with (
-        _unavailable(node.restart().api, [checkpointed, unstarted]) as api,
+        _unavailable(node.restart().api, [checkpointed, unstarted], calls) as api,
         Endpoint() as endpoint,
         Triggers(api, stream.name, tmp_path) as triggers,
     ):
         triggers.commands.environment |= node.environment | {"CLOCK_JUMP_FILE": str(jump)}
         worker = triggers.start(endpoint.option, "--lease-time=3600", "--log-filter=info,anabranch_trigger=debug")
+
+        # A shard's timer starts when its first check has looked up the retention. An earlier jump would not move it.
+        def has_timers():
+            since_joining = dropwhile(lambda call: call[0] != "Consume", calls)
+            lookups = [context.is_active() for name, context in since_joining if name == "DescribeStreamSummary"]
+            return lookups and not any(lookups) and worker.metric("shards") == 3
+
         worker.wait(lambda: worker.metric("shards") == 3)
+        worker.wait(has_timers)
+        jump.touch()
         # The records reach their retention between these two checks. Only the worker's clock jumps, so after 20
         # minutes it would miss a heartbeat and join again.
         for checks, minutes in enumerate([5, 15], 1):
-            jump.write_bytes(bytes(minutes * 60))
+            os.truncate(jump, minutes * 60)
             line = f'has no unread records shard="{idle}"'
             worker.wait(lambda checks=checks, line=line: worker.stderr.read_text().count(line) == checks)
         worker.wait(lambda: worker.metric("retention_gaps_total") >= 2)
@@ -136,7 +151,7 @@ def an_unavailable_shard_has_no_gap_within_a_longer_retention(start_node, tmp_pa
     node.stop()
     node.environment, jump = shifted_clock(tmp_path, 25), tmp_path / "jump"
     with (
-        _unavailable(node.restart().api, [shard_id(0)]) as api,
+        _unavailable(node.restart().api, [shard_id(0)], []) as api,
         Endpoint() as endpoint,
         Triggers(api, "orders", tmp_path) as triggers,
     ):
